@@ -65,11 +65,11 @@ unit: ## Unit tests and architecture rules: [ONLY=Tests/planner/Core]
 	@scripts/test $(or $(ONLY),unit)
 
 .PHONY: simulate
-simulate: prerequisites ## Simulated networks: SUITE=elections|site|mutants|site-mutants SEEDS=1000 FROM=0 [DATA=1] [ALWAYS=1] [HEADROOM=1] [CARE=true] [VERBOSE=1], or SUITE=handoffs|snapshots FAULTS=2
+simulate: prerequisites ## Simulated networks: SUITE=elections|site|mutants|site-mutants SEEDS=1000 FROM=0 [DATA=1] [ALWAYS=1] [DEFAULTS=1] [HEADROOM=1] [CARE=true] [VERBOSE=1], or SUITE=handoffs|snapshots FAULTS=2
 	@$(if $(filter elections mutants site site-mutants handoffs snapshots,$(SUITE)),,echo "SUITE=$(SUITE): there are elections, mutants, site, site-mutants, handoffs and snapshots" >&2; exit 2)
 	@scripts/build --cores
 	@.build/release/simulate $(SUITE) $(if $(filter handoffs snapshots,$(SUITE)),--faults $(or $(FAULTS),2),--seeds $(or $(SEEDS),1000) --from $(or $(FROM),0)) \
-		$(if $(ENGINE),--engine $(ENGINE)) $(if $(MUTANT),--mutant $(MUTANT)) $(if $(LIARS),--liars $(LIARS)) $(if $(DATA),--data) $(if $(ALWAYS),--always) $(if $(HEADROOM),--headroom) $(if $(CARE),--care $(CARE)) $(if $(VERBOSE),--verbose)
+		$(if $(ENGINE),--engine $(ENGINE)) $(if $(MUTANT),--mutant $(MUTANT)) $(if $(LIARS),--liars $(LIARS)) $(if $(DATA),--data) $(if $(ALWAYS),--always) $(if $(DEFAULTS),--defaults) $(if $(HEADROOM),--headroom) $(if $(CARE),--care $(CARE)) $(if $(VERBOSE),--verbose)
 
 .PHONY: fuzz
 fuzz: ## Give everything that reads data from outside damaged data: SECONDS=60 [SEED=1]

@@ -32,6 +32,8 @@ public struct MigratorMachine: StateMachine {
     public private(set) var network: SiteNetwork?
     var progress = SiteNetwork.MoveProgress()
     private var mentions: [String: Set<String>] = [:]
+    /// See ``addressesOfReplacedApps``, as the network has them.
+    private var silenced: [IPv4Address] = []
     private var formerRoutes = SiteNetwork.FormerRoutes()
     var pauses: Pauses
     /// Oldest first.
@@ -65,8 +67,8 @@ public struct MigratorMachine: StateMachine {
         }
         reportStandbys()
         let isRouteOver = formerRoutes.wakeTime.map { $0 <= now } == true
-        let networkChange =
-            (journal, progress, mentions) != before || network == nil || isRouteOver ? configureNetwork() : nil
+        let hasChanged = (journal, progress, mentions) != before || silenced != addressesOfReplacedApps
+        let networkChange = hasChanged || network == nil || isRouteOver ? configureNetwork() : nil
         if let listing = containers.startListing(now) { effects.append(.listContainers(listing)) }
         setTimer()
         // The journal is durable before anything that depends on it is done.
@@ -152,6 +154,19 @@ public struct MigratorMachine: StateMachine {
         if synchronous.update(new, now) { effects.append(.replicate(synchronous.groups)) }
     }
 
+    /// Of the apps that have failed over, and may still run here. The chain may hold their successors no longer, but
+    /// these must confirm no write until they are paused.
+    private var addressesOfReplacedApps: [IPv4Address] {
+        guard let placement else { return [] }
+        return placement.apps.filter { app in
+            guard app.defaultProtection != nil, app.node != placement.here, app.move?.to != placement.here else {
+                return false
+            }
+            return !containers.isKnown
+                || containers.containers(of: app.specification.name).contains { $0.state == .running }
+        }.map(\.address)
+    }
+
     /// - Returns: nil if the network stays as it is.
     private mutating func configureNetwork() -> MigratorEffect? {
         guard let placement else { return nil }
@@ -159,6 +174,8 @@ public struct MigratorMachine: StateMachine {
         formerRoutes.update(network?.routes ?? [], placement, now)
         var new = SiteNetwork(placement, journal, progress, mentions: mentions)
         new.formerRoutes = formerRoutes.routes
+        silenced = addressesOfReplacedApps
+        new.heldAddresses = Set(new.heldAddresses + silenced).sorted()
         guard new != network else { return nil }
         // The shell writes the names into the containers that are listed.
         if new.names != network?.names { containers.requestListing() }

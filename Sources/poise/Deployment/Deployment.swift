@@ -125,7 +125,7 @@ struct Deployment {
         for warning in chooser.surveyed?.warnings(onDataLeftBy: content, seeding: paths?.seeded ?? []) ?? [] {
             Console.show("warning: \(warning)")
         }
-        let losses = try await appsWithLostWrites(among: content.apps, client)
+        let losses = try await endsOfLostWrites(of: content.apps, client)
         try await paths?.ship(chooser)
         let steady = try await appsKeepingContainers(content, client)
         var progress = try await order(content, changes, client, data)
@@ -146,15 +146,14 @@ struct Deployment {
         if !late.isEmpty { try await progress.waitUntilRunning {} }
         try await confirm(content.apps, runAs: late.isEmpty ? apps : try await progress.apps(), client)
         // Apps that start while their device is away may have failed over to an older state.
-        let hasLost = try await !appsWithLostWrites(among: content.apps, client).isSubset(of: losses)
+        let hasLost = try await !endsOfLostWrites(of: content.apps, client).isSubset(of: losses)
         if !isComplete || hasLost { throw ExitCode.failure }
     }
 
-    private func appsWithLostWrites(among apps: [AppSpecification], _ client: OperatorClient) async throws
-        -> Set<String>
-    {
-        Set(try await client.planner.problems().filter { $0.kind == .lostWrites }.compactMap(\.app))
-            .intersection(apps.map(\.name))
+    /// A further loss of the same app has a later end.
+    private func endsOfLostWrites(of apps: [AppSpecification], _ client: OperatorClient) async throws -> Set<Int64> {
+        let losses = try await client.planner.problems().flatMap { $0.lostWrites ?? [] }
+        return Set(losses.filter { loss in apps.contains { $0.name == loss.app } }.map(\.until))
     }
 
     private func placePaths(of content: inout ComposeFile.Content, _ client: OperatorClient) async throws

@@ -29,6 +29,7 @@ struct SiteCommand: AsyncParsableCommand {
     @Option(help: "Whether the sites are quiet: true or false. By default three of four are.") var quiet: Bool?
     @Flag(help: "Each site has an app with poise.protect: always, whose confirmed writes are checked.")
     var always = false
+    @Flag(help: "The same without a label, with fences and the strategy headroom.") var defaults = false
     @Flag(help: "The sites have the strategy headroom, not balance.") var headroom = false
     @Flag(help: "Print the history of each seed.") var verbose = false
 
@@ -60,7 +61,7 @@ struct SiteCommand: AsyncParsableCommand {
         options.hasCare = care
         if headroom { options.strategy = HeadroomStrategy.name }
         options.hasTranscript = verbose
-        return always ? options.withLedger() : options
+        return defaults ? options.withDefaults() : always ? options.withLedger() : options
     }
 
     func run() async throws {
@@ -91,7 +92,7 @@ struct SiteCommand: AsyncParsableCommand {
         print("\(sum(\.chores)) chores, \(sum(\.rolledOut)) devices restarted or updated, \(witnesses) witnesses")
         if sum(\.confirmedWrites) > 0 {
             print(
-                "\(sum(\.confirmedWrites)) writes confirmed with poise.protect: always, \(sum(\.takeovers)) failovers")
+                "\(sum(\.confirmedWrites)) writes confirmed by the ledger, \(sum(\.takeovers)) failovers")
         }
         print("from the last fault to the next block: \(distribution(outcomes.map(\.firstBlock)))")
         print("from the last fault to full recovery: \(distribution(outcomes.map(\.recovery)))")

@@ -1,5 +1,6 @@
 public import ConsensusCore
 import Contracts
+import PlannerCore
 
 extension SimulatedSite {
     /// What the seed does not decide.
@@ -22,6 +23,8 @@ extension SimulatedSite {
         public var isQuiet: Bool? = false
         /// Whether the site has a ``SynchronousLedger``: see ``withLedger(bug:)``.
         var hasLedger = false
+        /// Whether that has no label, and the devices fence apps.
+        var hasDefaults = false
         var ledgerBug: SynchronousLedger.Bug?
         /// The services that devices run.
         var services = Set(Service.allCases)
@@ -57,6 +60,16 @@ extension SimulatedSite {
             options.hasFixedMembers = true
             options.hasDataChanges = hasDataChanges ?? false
             options.hasCare = false
+            return options
+        }
+
+        /// The same with a ledger without a label, and with the fences and the strategy that a new cluster has.
+        public func withDefaults(bug: SynchronousLedger.Bug? = nil) -> Options {
+            var options = withLedger(bug: bug)
+            options.hasDefaults = true
+            options.hasDataChanges = false
+            options.isQuiet = true
+            options.strategy = HeadroomStrategy.name
             return options
         }
 

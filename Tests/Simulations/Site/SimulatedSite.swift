@@ -109,6 +109,7 @@ public final class SimulatedSite {
         workload =
             options.calm.map { [time] in Workload(time, apps: $0.apps) }
             ?? Workload(time, capacities: Array(capacities.prefix(setup.founders)), isLong: isLong)
+            .withoutStandbys(if: options.hasDefaults)
         for (number, millicores) in capacities.enumerated() {
             add(SimulatedDevice(number: number, site: self, millicores: millicores))
         }

@@ -43,6 +43,19 @@ struct Workload {
         listApps()
     }
 
+    /// Only the standby of ``SynchronousLedger`` is simulated.
+    func withoutStandbys(if isWanted: Bool) -> Workload {
+        guard isWanted else { return self }
+        var workload = self
+        for (index, submission) in submissions.enumerated() {
+            for place in submission.apps.indices {
+                workload.submissions[index].apps[place].specification.labels[Protection.label] = Protection.off
+            }
+        }
+        workload.listApps()
+        return workload
+    }
+
     private mutating func listApps() {
         for submission in submissions.flatMap(\.apps) {
             specifications[submission.specification.name] = submission.specification

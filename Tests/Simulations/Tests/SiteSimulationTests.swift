@@ -47,7 +47,19 @@ struct SiteSimulationTests {
         #expect(outcomes.contains { $0.hasWitness && $0.rolledOut > 0 && $0.chores > $0.rolledOut })
     }
 
-    @Test(arguments: SynchronousLedger.Bug.allCases)
+    /// In seed 10 a device comes back with the ledger still running, when its successor is no longer held.
+    @Test func sitesWithoutLabelsLoseNoWriteAndAreHeardOnce() {
+        let outcomes = (4..<12).map { SimulatedSite(seed: $0, options: SimulatedSite.Options().withDefaults()).run() }
+        #expect(outcomes.flatMap(\.violations) == [])
+        #expect(outcomes.contains { $0.takeovers > 0 })
+    }
+
+    @Test func aMissingFenceIsNoticed() {
+        let options = SimulatedSite.Options().withDefaults(bug: .noFence)
+        #expect((0..<200).contains { Self.violations($0, options).contains { $0.contains("the outside hears") } })
+    }
+
+    @Test(arguments: SynchronousLedger.Bug.allCases.filter { $0 != .noFence })
     func aWriteThatIsLostDespiteAlwaysIsNoticed(bug: SynchronousLedger.Bug) {
         let options = SimulatedSite.Options().withLedger(bug: bug)
         #expect((0..<200).contains { Self.violations($0, options).contains { $0.hasSuffix("confirmed writes") } })

@@ -156,6 +156,7 @@ struct GossipNetwork {
 
     private mutating func perform(_ effect: GossipEffect, _ index: Int, _ sender: Sender?) {
         switch effect {
+        case .heartbeat: break
         case .persistSequences(let bytes): nodes[index].sequences = bytes
         case .persistLedger(let bytes, _): nodes[index].ledger = bytes
         case .persistKeyGuard(let bytes, _): nodes[index].keyGuard = bytes

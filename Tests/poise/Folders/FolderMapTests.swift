@@ -53,6 +53,16 @@ import Testing
         #expect(FolderMap(second, of: "app", known: both, inCluster: first.anchor).anchor == other.anchor)
     }
 
+    @Test func soDoThoseOfAClient() {
+        let first = known("/home/x/app", "1", "app", anchor: "/x/app")
+        var second = folder("/home/y/app", "2")
+        second.copy = "/run/copy"
+        let checkout = FolderMap(second, of: "app", known: [first], inCluster: first.anchor)
+        #expect(checkout.anchor == first.anchor && checkout.firstCheckout == nil)
+        let other = FolderMap(second, of: "app", known: [first], inCluster: first.anchor, hasSameServices: false)
+        #expect(other.anchor == Self.home + "/y/app")
+    }
+
     @Test func aRenamedFolderKeepsItsDataAndANewOneUnderItsOldNameHasOther() throws {
         var renamed = known("/home/store", "1", "shop", anchor: "/shop")
         #expect(

@@ -234,7 +234,8 @@ extension SiteState {
             apps[name] = app
             return
         }
-        if hasData ? home == .node(node) : reasonToWait(for: node) != nil {
+        let hasOlderCopy = !app.copies.isEmpty || !supports(.fencing)
+        if hasData ? home == .node(node) : hasOlderCopy && reasonToWait(for: node) != nil {
             let mayGoOn = !standbysForFailover(of: app).isEmpty || app.specification.recovery == .fresh
             let delay = mayGoOn ? reasonToWait(for: node) ?? reason(toDelayFailover: app) : nil
             let hasPromise = app.specification.isSynchronous || app.defaultProtection != nil && !app.copies.isEmpty

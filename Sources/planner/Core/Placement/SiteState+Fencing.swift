@@ -93,3 +93,15 @@ extension SiteState {
         return LeaseTerms(voters: voters, absentAfter: leastAbsenceTimeout(of: record))
     }
 }
+
+extension AppRecord {
+    /// - Returns: false if the receipt is none of ``PlacedApp/awaitedFindings``, or says nothing new.
+    mutating func note(finding receipt: Receipt) -> Bool {
+        switch receipt.outcome {
+        case .listening where !isListening: isListening = true
+        case .layerDatabase where layerDatabase == nil: layerDatabase = receipt.path
+        default: return false
+        }
+        return true
+    }
+}

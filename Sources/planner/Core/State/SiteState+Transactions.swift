@@ -310,11 +310,10 @@ extension SiteState {
                     to: sender, cause: .returning, incarnation: receipt.incarnation, height: height,
                     deadline: time + Self.releaseTime)
             }
-        case .listening where isHolder && !app.isListening: app.isListening = true
-        case .layerDatabase where isHolder && app.layerDatabase == nil: app.layerDatabase = receipt.path
         case .released where isHolder && app.move?.cause == .returning:
             app.returnToFormerNode(self, at: time)
         default:
+            if isHolder, app.note(finding: receipt) { break }
             if updateStandbys(of: &app, by: receipt, from: sender, isHolder: isHolder, at: time) { break }
             throw Refusal(
                 .receiptWithoutEffect,

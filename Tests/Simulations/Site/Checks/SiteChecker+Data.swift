@@ -31,7 +31,7 @@ extension SiteChecker {
         // The operator has allowed empty volumes. A device that is no member knows nothing of what happens.
         guard let state = chain?.state, specification.recovery == .wait, state.nodes[device.id] != nil else { return }
         // `SynchronousLedger` checks it write by write.
-        guard !specification.isSynchronous else { return }
+        guard specification.name != SynchronousLedger.app else { return }
         let volumes = specification.data.map(\.name)
         for volume in volumes {
             let required = written.required[volume] ?? []

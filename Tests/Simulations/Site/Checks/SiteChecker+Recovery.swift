@@ -43,7 +43,9 @@ extension SiteChecker {
             return "\(name) is not updated yet: it is \(site.description(app))"
         }
         switch app.phase {
-        case .completed where workload.jobs.contains(name), .failed where site.faultPlan.hasFailingStarts:
+        // A job ends with its device.
+        case .completed where workload.jobs.contains(name),
+            .failed where workload.jobs.contains(name) || site.faultPlan.hasFailingStarts:
             return running.isEmpty ? nil : "\(name) is \(app.phase.rawValue) and runs \(places)"
         case .running where running.count == 1 && running[0].0.id == app.node && running[0].1 == app.incarnation:
             let hasMemory = running[0].0.docker.memory(of: name)?.startNumber == firstStarts[name]

@@ -35,6 +35,7 @@ final class SimulatedDevice {
     private(set) var isOn = false
     private(set) var boots = 0
 
+    private(set) lazy var fence = SimulatedFence(on: self)
     private(set) lazy var monitor = MonitorProcess(on: self)
     private(set) lazy var gossip = GossipProcess(on: self)
     private(set) lazy var consensus = ConsensusProcess(on: self)
@@ -107,6 +108,7 @@ final class SimulatedDevice {
         for service in Service.allCases { self[service].kill() }
         lastDiskStall = 0..<0
         docker.losePower()
+        fence.losePower()
         disk.losePower()
         site.checker.recordPowerCut(of: self)
     }

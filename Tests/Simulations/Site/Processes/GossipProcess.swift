@@ -99,7 +99,9 @@ final class GossipProcess: SimulatedProcess {
     }
 
     func receive(_ matrix: LoadMatrix) {
-        after(1) { [self] in step(.load(device.liar?.falsified(matrix) ?? matrix)) }
+        var matrix = matrix
+        if site.options.hasDefaults { matrix.facts.labels[HoldingStatus.label] = device.fence.status?.description }
+        after(1) { [self, matrix] in step(.load(device.liar?.falsified(matrix) ?? matrix)) }
     }
 
     // MARK: - Effects
@@ -121,6 +123,7 @@ final class GossipProcess: SimulatedProcess {
                 device.planner.receive(message, from: self)
                 device.consensus.receive(message, from: self)
                 device.liar?.receive(message.message)
+            case .heartbeat(let heartbeat): device.migrator.after(1) { [self] in device.fence.receive(heartbeat) }
             case .answer(let number, let answer): replies.reply(to: number.number, answer)
             case .setTimer(let timer, let delay): timers.set(timer, after: delay) { [self] in fire(timer) }
             case .log(.error, let text): site.checker.recordError("gossip: \(text)", of: device)

@@ -47,6 +47,7 @@ final class MigratorProcess: SimulatedProcess {
         snapshots = []
         leaseUntil = .min
         caretaker.forget()
+        device.fence.endProcess()
         replicator = newReplicator()
         replies.fail()
     }
@@ -110,7 +111,7 @@ final class MigratorProcess: SimulatedProcess {
                 if site.mutant == .journalNotStored { (journal.outgoing, journal.incoming) = ([], []) }
                 if site.snapshotBug == .stopsNotStored { journal.stopped = nil }
                 device.disk.journal = journal
-            case .configureNetwork: break
+            case .configureNetwork(let network): device.fence.configure(network)
             case .replicate(let groups): replicator.replace(by: groups)
             case .snapshot(let id, let step): snapshots.first { $0.id == id }?.snapshot.perform(step)
             case .perform(let id, let operation): start(id, [operation])
@@ -125,6 +126,7 @@ final class MigratorProcess: SimulatedProcess {
             case .setTimer(let at): timers.set(.wake, after: at - device.now) { [self] in step(.timer) }
             }
         }
+        if let machine { device.fence.look(at: machine) }
     }
 
     private func cancel(_ operation: OperationID) {
@@ -155,7 +157,7 @@ final class MigratorProcess: SimulatedProcess {
         case .copy(let placed, _, let peer):
             let request = SnapshotRequest(.standby, data: placed.specification.data, within: operations[0].app)
             take(request, in: id) { [self] problem in
-                guard problem == nil, placed.specification.isSynchronous else {
+                guard problem == nil, placed.specification.name == SynchronousLedger.app else {
                     return finish(id, problem.map(Self.outcome) ?? .done(), [])
                 }
                 replicator.sendSnapshot(of: placed, to: peer) { [self] in finish(id, $0, []) }

@@ -53,7 +53,7 @@ final class SimulatedReplicator {
     // MARK: On the app's device
 
     func replace(by groups: [SynchronousGroup]) {
-        group = groups.first
+        group = groups.first { $0.apps.contains(app) }
         guard group == nil else { return }
         // The shell ends the group's replicator, and a later one reports anew.
         held = []

@@ -4,8 +4,8 @@ import MigratorCore
 import PlannerCore
 import SimulationKernel
 
-/// An app with `poise.protect: always`, with clients that note each confirmed write, and an operator who moves and
-/// updates it while its device and its standby fail.
+/// An app with `poise.protect: always` or without a label, with clients that note each confirmed write, and an operator
+/// who moves and updates it while its device and its standby fail.
 public final class SynchronousLedger {
     /// A safety rule that is broken on purpose.
     public enum Bug: String, CaseIterable, Sendable {
@@ -15,6 +15,8 @@ public final class SynchronousLedger {
         case aloneUnasked = "alone-unasked"
         /// A standby takes the app over though it has forgotten rounds.
         case restartIgnored = "restart-ignored"
+        /// Packets leave a device that has no lease.
+        case noFence = "no-fence"
     }
 
     static let app = "ledger"
@@ -65,7 +67,7 @@ public final class SynchronousLedger {
         AppSpecification(
             name: Self.app, image: "busybox:\(version)",
             volumes: [VolumeMount(kind: .volume, source: Self.volume, target: "/data")], restart: .always,
-            cpuMillicores: 20, protection: .always)
+            cpuMillicores: 20, protection: site.options.hasDefaults ? nil : .always)
     }
 
     private func order(_ action: Order.Action) {
@@ -111,8 +113,13 @@ public final class SynchronousLedger {
             writes += 1
             let entry = AppIncarnation(app: "write", incarnation: writes)
             device.docker.volumes[Self.volume, default: []].insert(entry)
-            device.migrator.replicator.hold(entry)
+            if !site.options.hasDefaults || record.map({ device.fence.holds($0.address) }) != false {
+                device.migrator.replicator.hold(entry)
+            } else {
+                confirm([entry])
+            }
         }
+        if site.options.hasDefaults { site.checker.checkVoices() }
         check()
     }
 
@@ -147,5 +154,6 @@ public final class SynchronousLedger {
         return (isInSync ? [] : ["\(Self.app) has no standby in sync"])
             + (isConfirming ? [] : ["\(Self.app) confirms no writes"])
             + state.problems.filter { $0.kind == .lostWrites && !isOfOtherAppsMove($0) }.map(\.text)
+            + site.checker.silentApps
     }
 }

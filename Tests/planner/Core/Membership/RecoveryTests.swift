@@ -47,7 +47,9 @@ struct RecoveryTests: RecoveryScenario {
             site.run(for: 60_000)
             site.switchOn(2, 3)
             let follows = site.run(for: 30_000) { site in
-                [2, 3].allSatisfy { site.heights[$0] + 2 >= site.heights[0] }
+                [2, 3].allSatisfy {
+                    site.heights[$0] + 2 >= site.heights[0] && site.devices[$0].planner.newestPlacement != nil
+                }
             }
             #expect(follows, "seed \(seed): \(site.heights)")
             for index in [2, 3] {

@@ -26,5 +26,7 @@ extension Facts {
 }
 
 extension AppSpecification {
-    static func test(_ name: String) -> AppSpecification { AppSpecification(name: name, image: "counter:1") }
+    static func test(_ name: String) -> AppSpecification {
+        AppSpecification(name: name, image: "counter:1", restart: .unlessStopped)
+    }
 }

@@ -30,6 +30,33 @@ import Testing
         #expect(SiteNetwork(placement, Journal()).heldAddresses == placement.apps.prefix(3).map(\.address))
     }
 
+    @Test func thePacketsOfAnAppThatHasArrivedPassAndAreNotDropped() {
+        var arrived = placement(["web": ["data"]])
+        var moving = arrived
+        moving.apps[0].node = .zero
+        moving.apps[0].move = MoveOrder(to: node.id, incarnation: 2, height: 1, deadline: 1)
+        moving.apps[0].isHeldOnArrival = true
+        var apps = SynchronousApps()
+        _ = apps.update(moving, 0)
+        #expect(apps.groups.flatMap(\.members).map(\.isUnconfirmed) == [true])
+        var failed = apps
+        _ = apps.update(arrived, 1)
+        #expect(apps.groups.flatMap(\.members).map(\.isUnconfirmed) == [false])
+        _ = apps.update(arrived, 60_000)
+        arrived.apps[0].node = .zero
+        _ = failed.update(arrived, 1)
+        #expect(apps.groups.isEmpty && failed.groups.isEmpty)
+    }
+
+    @Test func theOperatorReleasesOnlyAppsWithoutALabel() {
+        var placement = placement(["db": ["data"], "web": ["files"]])
+        placement.apps[1].defaultProtection = .always
+        placement.fenceSession = 1
+        #expect(placement.withDefaults().heldApps.count == 2)
+        let unfenced = placement.withDefaults(isUnfenced: true)
+        #expect(unfenced.heldApps.map(\.specification.name) == ["db"] && Fence(unfenced) == nil)
+    }
+
     @Test func savedRulesOfOtherAppsAreNotIntact() {
         let network = SiteNetwork(placement(["db": []]), Journal())
         let saved = SiteNetwork(placement(["web": [], "db": []]), Journal())
