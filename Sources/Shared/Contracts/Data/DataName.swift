@@ -53,7 +53,11 @@ public struct DataName: FieldCodable, Codable, Hashable, Comparable, CustomStrin
 
     /// Whether a path lies in a folder, at any depth.
     public static func isBelow(_ path: String, _ folder: String) -> Bool {
-        path.utf8.count > folder.utf8.count && path.utf8.starts(with: (folder == "/" ? folder : folder + "/").utf8)
+        let (path, folder) = (path.utf8, folder.utf8)
+        guard path.count > folder.count else { return false }
+        // Most paths differ there, and only late otherwise.
+        let isRoot = folder.count == 1 && folder.first == UInt8(ascii: "/")
+        return (isRoot || path.dropFirst(folder.count).first == UInt8(ascii: "/")) && path.starts(with: folder)
     }
 
     /// What each device has for itself, and no app keeps its data in.

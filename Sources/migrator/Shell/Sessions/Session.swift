@@ -83,23 +83,17 @@ struct Session: Sendable {
             AttachStdin: isAttached, AttachStdout: isAttached, AttachStderr: isAttached, Tty: asked.terminal != nil,
             ConsoleSize: asked.terminal, Cmd: asked.command, Env: asked.environment, User: asked.user,
             WorkingDir: asked.workingDirectory)
-        // An app is paused for a moment for each copy and each backup.
-        var made = try await docker.call("POST", "/containers/\(container.id)/exec", body: options, accepting: [409])
-        for _ in 0..<100 where made.status == 409 {
-            guard [.running, .paused].contains(try await self.container().state) else { break }
-            try await Task.sleep(for: .milliseconds(100))
-            made = try await docker.call("POST", "/containers/\(container.id)/exec", body: options, accepting: [409])
-        }
-        guard made.status != 409 else {
-            throw Problem(409, "not-running", "\(asked.app) doesn't run now: `poise ps` says why")
+        let made = try await betweenPauses {
+            try await docker.call("POST", "/containers/\(container.id)/exec", body: options)
         }
         let path = "/exec/\(try made.decode(DockerCreated.self).Id)"
         guard isAttached else {
-            try await docker.call("POST", path + "/start", body: ["Detach": true])
+            _ = try await betweenPauses { try await docker.call("POST", path + "/start", body: ["Detach": true]) }
             engagements.watch(execution: path, in: asked.app)
             return 0
         }
-        try await connect(try await UnixStream(docker, path + "/start", body: "{\"Tty\":\(options.Tty)}"), path)
+        let body = "{\"Tty\":\(options.Tty)}"
+        try await connect(try await betweenPauses { try await UnixStream(docker, path + "/start", body: body) }, path)
         while let execution = try await docker.find(path + "/json", as: Execution.self) {
             if let status = execution.ExitCode {
                 guard status == 137, (try? await self.container().id) != container.id else { return status }
@@ -108,6 +102,17 @@ struct Session: Sendable {
             try await Task.sleep(for: .milliseconds(50))
         }
         throw Problem(409, "moved", "\(asked.app) was moved or replaced, which has ended the command: run it again")
+    }
+
+    /// Repeats a request that Docker refuses for a paused container. An app is paused for a moment for each snapshot.
+    private func betweenPauses<T>(_ request: () async throws -> T) async throws -> T {
+        for _ in 0..<100 {
+            do { return try await request() } catch let problem as Problem where problem.status == 409 {
+                guard [.running, .paused].contains(try await container().state) else { break }
+                try await Task.sleep(for: .milliseconds(100))
+            }
+        }
+        throw Problem(409, "not-running", "\(asked.app) doesn't run now: `poise ps` says why")
     }
 
     /// Not through Docker, which would resume an app that is paused for a snapshot. That gets the signal afterwards.

@@ -29,7 +29,8 @@ extension SiteState {
         guard time - rest.since >= Self.firstCopyTime,
             newest.map({ time - $0 >= Self.ageLimit(protection.atRest) }) != false
         else { return nil }
-        return "doesn't run, and its data has no current standby: \(reason(ofLateCopies: asSource(app)))"
+        let source = asSource(app, removedUsers: removedUsersByRecord)
+        return "doesn't run, and its data has no current standby: \(reason(ofLateCopies: source))"
     }
 
     /// Notes whether the copies are late. One new copy doesn't end that: the next must be in time, or not due for five minutes.

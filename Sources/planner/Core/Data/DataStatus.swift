@@ -32,10 +32,11 @@ extension SiteState {
         for app in apps.values where !app.phase.isPlaced {
             for record in records(of: app) { coming[record, default: []].append(app.name) }
         }
+        let removed = removedUsersByRecord
         return data.ascending.map { record in
             let users = users(of: record)
             let names = Set(users.map(\.name) + (coming[record] ?? []))
-            let copies = (users + removedUsers(of: record)).flatMap { app in
+            let copies = (users + (removed[record] ?? []).compactMap { removedApps[$0] }).flatMap { app in
                 app.copies.filter { nodes[$0.node] != nil && $0.covers(record) }.map { status(of: $0, of: app) }
             }
             return DataStatus(

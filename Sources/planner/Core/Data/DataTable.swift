@@ -42,6 +42,8 @@ struct DataTable: ByteCodable, Equatable {
     /// In ascending order of node.
     private var byName: [DataName: [DataRecord]] = [:]
     private var namesByApp: [String: Set<DataName>] = [:]
+    /// By a folder, the names in it at any depth.
+    private var namesByFolder: [DataName: Set<DataName>] = [:]
     private(set) var count = 0
 
     init() {}
@@ -60,18 +62,22 @@ struct DataTable: ByteCodable, Equatable {
     }
 
     /// Those of the folders around a folder, the nearest first.
-    func records(around name: DataName) -> [DataRecord] {
+    func records(around name: DataName) -> [DataRecord] { Self.folders(around: name).flatMap { self[$0] } }
+
+    /// The nearest first, and without the root.
+    private static func folders(around name: DataName) -> [DataName] {
         guard name.kind == .folder else { return [] }
         let path = Array(name.name.utf8)
-        return path.indices.dropFirst().reversed().filter { path[$0] == UInt8(ascii: "/") }.flatMap {
-            self[DataName(kind: .folder, name: String(decoding: path[..<$0], as: UTF8.self))]
+        return path.indices.dropFirst().reversed().filter { path[$0] == UInt8(ascii: "/") }.map {
+            DataName(kind: .folder, name: String(decoding: path[..<$0], as: UTF8.self))
         }
     }
 
     /// Those of the folders in a folder, in ascending order.
     func records(within name: DataName) -> [DataRecord] {
         guard name.kind == .folder else { return [] }
-        return byName.keys.filter { $0 != name && name.contains($0) }.sorted().flatMap { self[$0] }
+        let inner = name.name == "/" ? Set(byName.keys) : namesByFolder[name] ?? []
+        return inner.filter { $0 != name && name.contains($0) }.sorted().flatMap { self[$0] }
     }
 
     /// Adds a record, or replaces that of its name and node.
@@ -94,7 +100,16 @@ struct DataTable: ByteCodable, Equatable {
         body(&records)
         count += records.count
         for app in records.flatMap(\.apps) { namesByApp[app, default: []].insert(name) }
+        let isNewOrGone = records.isEmpty != (byName[name] == nil)
         byName[name] = records.isEmpty ? nil : records
+        for folder in isNewOrGone ? Self.folders(around: name) : [] {
+            if records.isEmpty {
+                namesByFolder[folder]?.remove(name)
+            } else {
+                namesByFolder[folder, default: []].insert(name)
+            }
+            if namesByFolder[folder]?.isEmpty == true { namesByFolder[folder] = nil }
+        }
     }
 
     func encode(to writer: inout ByteWriter) { writer.list(ascending) }

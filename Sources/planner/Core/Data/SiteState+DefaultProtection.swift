@@ -85,13 +85,15 @@ extension SiteState {
             app.specification.recovery == .wait && app.specification.options.global == nil && app.name != WebProxy.name
         }
         var names = Set(apps.values.filter { $0.layerDatabase != nil && isAtRisk($0) }.map(\.name))
+        let removed = removedUsersByRecord
         for record in data.values where record.isConfirmed && record.networkSource == nil && nodes[record.node] != nil {
             let users = users(of: record)
             let isNew = users.contains { $0.isRunning && $0.movedAt == 0 && time - $0.since < Self.firstStandbyTime }
             // The chain forgets the backups of a removed app.
             let isSaved = users.isEmpty ? care.settings.target != nil : lastBackup(of: record) != nil
+            let owners = users + (removed[record] ?? []).compactMap { removedApps[$0] }
             guard !isNew, !isSaved, users.allSatisfy(isAtRisk),
-                !(users + removedUsers(of: record)).contains(where: { $0.copies.contains { $0.covers(record) } })
+                !owners.contains(where: { $0.copies.contains { $0.covers(record) } })
             else { continue }
             names.formUnion(users.isEmpty ? record.apps : users.map(\.name))
         }

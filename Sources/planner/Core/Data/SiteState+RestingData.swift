@@ -8,12 +8,13 @@ extension SiteState {
     mutating func settleRestingData(of names: [String]) {
         guard supports(.restingStandbys) else { return }
         lazy var ports = HostPorts(self)
+        let removed = removedUsersByRecord
         for name in names + removedApps.names {
             guard var app = self[withRemoved: name], app.protection != nil, !app.phase.isPlaced
             else { continue }
             followData(of: &app)
             if app.rest != nil {
-                var source = asSource(app)
+                var source = asSource(app, removedUsers: removed)
                 replaceStandby(of: &source, ports)
                 app.copyTargets = copyTargets(of: source, ports)
                 app.standbyReplacedAt = source.standbyReplacedAt
@@ -87,9 +88,13 @@ extension SiteState {
     }
 
     /// An app as if it ran beside its data. One that rests has its standby where the data's other apps have theirs.
-    func asSource(_ app: AppRecord) -> AppRecord {
+    ///
+    /// - Parameter removedUsers: see ``removedUsersByRecord``.
+    func asSource(_ app: AppRecord, removedUsers: [DataRecord: [String]]) -> AppRecord {
         guard let rest = app.rest else { return app }
-        let all = localRecords(of: app).flatMap { users(of: $0) + removedUsers(of: $0) }
+        let all = localRecords(of: app).flatMap {
+            users(of: $0) + (removedUsers[$0] ?? []).compactMap { removedApps[$0] }
+        }
         let sharers = all.filter { !$0.copyTargets.isEmpty || $0.name == app.name }
         var source = app
         source.phase = .running
@@ -109,7 +114,8 @@ extension SiteState {
                 specification: app.specification, address: app.address, node: app.rest?.node ?? .zero,
                 incarnation: app.incarnation, running: true, copyTargets: app.copyTargets,
                 copyNodes: app.copies.map(\.node),
-                expectedData: expectedData(of: asSource(app)), synchronousStandby: app.synchronousStandby,
+                expectedData: expectedData(of: asSource(app, removedUsers: [:])),
+                synchronousStandby: app.synchronousStandby,
                 rest: app.rest)
             placed.defaultProtection = app.defaultProtection
             return placed
@@ -136,6 +142,17 @@ extension SiteState {
     func removedUsers(of record: DataRecord) -> [AppRecord] {
         removedApps.values.filter { $0.uses(record.name) && localRecords(of: $0).contains(record) }
             .sorted { $0.name < $1.name }
+    }
+
+    /// The names of all ``removedUsers(of:)`` at once.
+    var removedUsersByRecord: [DataRecord: [String]] {
+        var users: [DataRecord: [String]] = [:]
+        for app in removedApps.ascending {
+            for record in Set(localRecords(of: app)) where app.uses(record.name) {
+                users[record, default: []].append(app.name)
+            }
+        }
+        return users
     }
 
     mutating func keepStandbys(ofRemoved app: AppRecord) {

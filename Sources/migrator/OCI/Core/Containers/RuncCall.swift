@@ -14,6 +14,7 @@ package struct RuncCall: Equatable, Sendable {
     package init(_ arguments: [String]) {
         let withValue = [
             "--root", "--log", "--log-format", "--bundle", "--pid-file", "--console-socket", "--preserve-fds",
+            "--process",
         ]
         var rest = arguments[...]
         while let argument = rest.popFirst() {

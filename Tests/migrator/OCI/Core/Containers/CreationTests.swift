@@ -24,6 +24,7 @@ import Testing
         #expect(
             RuncCall(["kill", "--all", "id", "18"]).hasSignalForRequest
                 && !RuncCall(["kill", "id", "9"]).hasSignalForRequest)
+        #expect(RuncCall(["exec", "--process", "/run/p", "--detach", "--pid-file", "/run/f", "id"]).container == "id")
     }
 
     @Test func whatIsNotChangedIsWrittenBackAsItWas() throws {
