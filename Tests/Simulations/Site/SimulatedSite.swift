@@ -102,7 +102,7 @@ public final class SimulatedSite {
             options.hasDataChanges ?? (seed % 4 == 2 && options.faults == .mixed && options.calm == nil)
         // Most sites are short, so that there can be many.
         let isLong = seed.isMultiple(of: 8) || hasDataChanges || options.faults != .mixed
-        hasUpdates = seed % 8 == 5 && options.faults == .mixed
+        hasUpdates = seed % 8 == 5 && options.faults == .mixed && !options.hasDefaults
         faultPeriod = isLong || hasUpdates ? 20_000 : 11_000
         faultPlan = FaultPlan(time, devices: setup.devices, options.faults, isLong: isLong)
         let capacities = (0..<setup.devices).map { [time] _ in Int(time.draw(1...2)) * 1_000 }

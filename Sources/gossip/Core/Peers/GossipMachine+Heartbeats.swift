@@ -16,7 +16,12 @@ extension GossipMachine {
         guard terms.voters > 0, let start = askedAt.dropFirst(terms.voters - 1).first else { return }
         // These voters have the report that announces the end.
         let isAwaited = phase.value == .ending && start >= phase.since
-        let until = start + LeaseTerms.duration(within: max(terms.absentAfter, isAwaited ? LeaseTerms.restartTime : 0))
+        // The chain's patience with a slow network ends with a report, whose block this device may never see.
+        let staysSlow =
+            neighbourhood[key.nodeID]?.call == nil
+            && peers.values.compactMap(\.lastRoundTrip).allSatisfy { $0.duration >= SlownessDetector.slowRoundTrip }
+        let silence = staysSlow ? terms.absentAfter : neighbourhood.site.absentAfter
+        let until = start + LeaseTerms.duration(within: max(silence, isAwaited ? LeaseTerms.restartTime : 0))
         guard until > now, abs(until - leaseUntil) >= Self.heartbeatStep else { return }
         leaseUntil = until
         effects.append(.heartbeat(Heartbeat(leaseUntil: until)))

@@ -17,6 +17,7 @@ final class SimulatedFence {
     func endProcess() { lease = FenceLease() }
 
     func configure(_ new: SiteNetwork) {
+        if new.fence != network?.fence { device.site.log(device, "fences \(new.fence.map { "\($0)" } ?? "nothing")") }
         network = new
         lease.follow(new.fence, at: device.now)
         leaseEnd = max(leaseEnd, lease.end)
