@@ -21,13 +21,18 @@ struct FolderFetch {
     {
         let site = try await SiteData(client.planner)
         var staying = DataName.outermost(removed.flatMap(\.data).filter { ProjectTree.contains($0.name) })
-        for project in Set(removed.compactMap(\.project) + [project].compactMap(\.self)).sorted() {
+        let (own, used) = (Set(removed.compactMap(\.project) + [project].compactMap(\.self)), staying)
+        // A project that is down already has left in the cluster what these apps were still writing to.
+        let placed = Set(site.apps.compactMap(\.specification.project))
+        let down = Set(try KnownFolders().all().map(\.project)).subtracting(placed).subtracting(own)
+        for project in own.sorted() + (used.isEmpty ? [] : down.sorted()) {
             let isOfFile = file?.project == project
             guard !isOfFile || file?.folder != nil,
                 let (folder, known) = try KnownFolders().folder(of: project, named: isOfFile ? file?.folder : nil)
             else { continue }
             let fetch = FolderFetch(folder: folder, client: client)
-            for root in FolderSync.Root.all(of: known.mounts) {
+            for root in FolderSync.Root.all(of: known.mounts)
+            where own.contains(project) || used.contains(where: { $0 != root.name && root.name.contains($0) }) {
                 staying.removeAll(where: root.name.contains)
                 let reason: String?
                 do {
