@@ -31,10 +31,11 @@ struct UpCommand: DeployingCommand {
             off. run: it goes on, and may run twice. freeze: it is paused.
             poise.ports=site (default): the app's ports are published on every node. host: they are published only on \
             the app's node.
-            poise.protect: by default, data gets a standby that is synchronous wherever a failover is possible. always: \
-            the standby always has each write to the app's volumes before a client is told of it. 30s: a standby gets a \
-            snapshot every 30 s, and the app fails over to it if its node is lost. volumes: snapshots have only the \
-            volumes. `30s to 2 devices`: the app has two standbys. off: no replication, whatever --protect says.
+            poise.protect: by default, data gets a standby that is synchronous wherever a failover is possible. \
+            always: the standby always has each write to the app's volumes before a client is told of it. 30s: a \
+            standby gets a snapshot every 30 s, and the app fails over to it if its node is lost. volumes: snapshots \
+            have only the volumes. `30s to 2 devices`: the app has two standbys. off: no replication, whatever \
+            --protect says.
             poise.failover=TIME: how long an app waits for its silent node, before a failover that loses its newest \
             writes. The default is 60s with snapshots by label, and otherwise for ever.
             poise.priority=low, normal (default) or high: the strategy headroom stops an app to make room for \

@@ -97,7 +97,9 @@ import Testing
         for phase in [RunPhase.running, .moving] {
             var chain = try TestChain.withDefaults()
             chain.state.alertAddresses = ["an address"]
-            for index in 0..<3 { (chain.runs[index], chain.clocks[index]) = (DeviceRun(id: 1, phase: phase), 3_600_000) }
+            for index in 0..<3 {
+                (chain.runs[index], chain.clocks[index]) = (DeviceRun(id: 1, phase: phase), 3_600_000)
+            }
             try chain.grow(reports: chain.reports())
             for index in 0..<3 { (chain.runs[index], chain.clocks[index]) = (DeviceRun(id: 2), 7_200_000) }
             try chain.grow(reports: chain.reports())
