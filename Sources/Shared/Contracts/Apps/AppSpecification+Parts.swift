@@ -179,16 +179,8 @@ public struct ImageDigests: FieldCodable, Codable, Hashable {
     public static let fields = ByteFields(
         Self.init, .value(\.content), .optional(\.registry, "a registry's digest", limit: 71),
         ByteField<Self, Digest?>.since(5, .optional(\.volumes), default: nil),
-        ByteField<Self, [String]?>.since(6, architecturesField, default: nil))
-
-    private static var architecturesField: ByteField<Self, [String]?> {
-        ByteField(
-            \.architectures, write: { $1.texts($0 ?? []) },
-            read: { reader in
-                let names = try reader.texts("an image's architectures", limit: 32, each: 32)
-                return names.isEmpty ? nil : names
-            })
-    }
+        ByteField<Self, [String]?>.since(
+            6, .someTexts(\.architectures, "an image's architectures", limit: 32, each: 32), default: nil))
 
     /// The architectures of the images that a device runs, its own first.
     ///

@@ -133,6 +133,18 @@ extension ByteField where Value == [String] {
     }
 }
 
+extension ByteField where Value == [String]? {
+    /// A list that is `nil` instead of empty.
+    public static func someTexts(_ path: FieldPath<Root, Value>, _ what: String, limit: Int, each: Int) -> Self {
+        Self(
+            path, write: { $1.texts($0 ?? []) },
+            read: { reader in
+                let texts = try reader.texts(what, limit: limit, each: each)
+                return texts.isEmpty ? nil : texts
+            })
+    }
+}
+
 extension ByteField where Value == [UInt8] {
     public static func bytes(_ path: FieldPath<Root, [UInt8]>, _ what: String, limit: Int) -> Self {
         Self(path, write: { $1.byteString($0) }, read: { try $0.byteString(what, limit: limit) })

@@ -35,16 +35,9 @@ public struct DeviceStorage: FieldCodable, Codable, Hashable {
         .texts(\.strayFolders, "the stray folders", limit: DiskUsage.limit, each: DiskUsage.pathLimit),
         .texts(\.missingDisks, "the missing disks", limit: DiskUsage.limit, each: DiskUsage.pathLimit),
         ByteField<Self, UInt32?>.since(5, .optional(\.setAsideMegabytes), default: nil),
-        ByteField<Self, [String]?>.since(6, engagedField, default: nil))
-
-    private static var engagedField: ByteField<Self, [String]?> {
-        ByteField(
-            \.engagedApps, write: { $1.texts($0 ?? []) },
-            read: { reader in
-                let apps = try reader.texts("the engaged apps", limit: AppSize.limit, each: AppSpecification.nameLimit)
-                return apps.isEmpty ? nil : apps
-            })
-    }
+        ByteField<Self, [String]?>.since(
+            6, .someTexts(\.engagedApps, "the engaged apps", limit: AppSize.limit, each: AppSpecification.nameLimit),
+            default: nil))
 }
 
 /// The size of the files that move with an app.

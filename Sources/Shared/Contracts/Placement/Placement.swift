@@ -279,19 +279,12 @@ public struct MoveOrder: FieldCodable, Codable, Hashable {
     public static let fields = ByteFields(
         Self.init, .value(\.to), .name(\.cause, "a move's cause"), .value(\.incarnation), .value(\.height),
         .value(\.deadline), ByteField<Self, Bool?>.since(3, .optional(\.restarts), default: nil),
-        ByteField<Self, [String]?>.since(3, groupField, default: nil))
+        ByteField<Self, [String]?>.since(
+            3, .someTexts(\.group, "a group of apps", limit: groupLimit, each: AppSpecification.nameLimit), default: nil
+        ))
 
     /// Apps in a group at most.
     public static let groupLimit = 64
-
-    private static var groupField: ByteField<Self, [String]?> {
-        ByteField(
-            \.group, write: { $1.texts($0 ?? []) },
-            read: { reader in
-                let apps = try reader.texts("a group of apps", limit: groupLimit, each: AppSpecification.nameLimit)
-                return apps.isEmpty ? nil : apps
-            })
-    }
 }
 
 /// Why an app moves.
