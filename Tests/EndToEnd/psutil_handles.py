@@ -6,6 +6,7 @@ import signal
 import subprocess
 import sys
 import tempfile
+import time
 
 import fixture
 from damaged_files import without_power
@@ -36,8 +37,10 @@ def ask(site, port, path=""):
     return json.loads(answer or "null")
 
 
-def has_new_snapshots(site):
-    return all(any(copy["age"] < 6_000 for copy in site.apps()[f"v{port}.psutil"]["copies"]) for port in PORTS.values())
+def has_snapshots_since(site, moment):
+    """A move leaves a standby behind that is young, but has no memory."""
+    passed = 1_000 * (time.monotonic() - moment)
+    return all(any(copy["age"] < passed for copy in site.apps()[f"v{port}.psutil"]["copies"]) for port in PORTS.values())
 
 
 @fixture.cluster(count=3, LAB_UPTIME="0,30,1")
@@ -59,7 +62,8 @@ def psutil_handles_survive(site):
             site["pi1"].poise("move", f"v{port}.psutil", target)
         assert {port: ask(site, port) for port in before} == before
 
-    wait_until("the standbys get snapshots", lambda: has_new_snapshots(site))
+    moved_at = time.monotonic()
+    wait_until("the standbys get snapshots", lambda: has_snapshots_since(site, moved_at))
     with without_power(site, site["pi1"]):
         for port, report in before.items():
             assert wait_until("it answers again", lambda port=port: ask(site, port)) == report
