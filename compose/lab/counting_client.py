@@ -1,6 +1,7 @@
 """A Redis that syncs each write, and a client that counts the writes which Redis has confirmed."""
 
 import ctypes
+import itertools
 import socket
 import threading
 import time
@@ -38,11 +39,15 @@ class Tally:
 class CountingClient:
     """Raises a counter all the time, through the published port of a device. Each answer must be higher than the last."""
 
+    #: The name of the counter.
+    key = "writes"
+
     def __init__(self, device: Device, port: int, answer_timeout: float = ANSWER_TIMEOUT, pause: float = 0.005,
                  address: str | None = None, connect_timeout: float = CONNECT_TIMEOUT) -> None:
         """`pause` is the seconds between two writes. `address` takes the place of the device's own."""
         self.device = device
-        self.address = address or device.address
+        #: It tries them in turn.
+        self.addresses = [address or device.address]
         self.port = port
         self.answer_timeout = answer_timeout
         self.connect_timeout = connect_timeout
@@ -63,20 +68,24 @@ class CountingClient:
         with open(f"/proc/{self.device.status()['pid']}/ns/net") as network:
             if ctypes.CDLL(None, use_errno=True).setns(network.fileno(), CLONE_NEWNET) != 0:
                 raise OSError(ctypes.get_errno(), f"can't enter the network of {self.device.name}")
+        addresses = itertools.cycle(self.addresses)
         while not self.is_over.wait(10 * self.pause):
             try:
-                with socket.create_connection((self.address, self.port), self.connect_timeout) as connection:
+                with socket.create_connection((next(addresses), self.port), self.connect_timeout) as connection:
                     connection.settimeout(self.answer_timeout)
                     self.tally = replace(self.tally, connections=self.tally.connections + 1)
                     self.count(connection.makefile("rwb"))
             except (OSError, ValueError):
                 continue
 
+    def increment(self, connection: BufferedRWPair) -> int:
+        connection.write(f"INCR {self.key}\r\n".encode())
+        connection.flush()
+        return int(connection.readline().removeprefix(b":"))
+
     def count(self, connection: BufferedRWPair) -> None:
         while not self.is_over.wait(self.pause):
-            connection.write(b"INCR writes\r\n")
-            connection.flush()
-            count = int(connection.readline().removeprefix(b":"))
+            count = self.increment(connection)
             now = time.monotonic()
             before = self.tally
             self.tally = replace(
@@ -86,8 +95,38 @@ class CountingClient:
     def wait_for_writes(self) -> Tally:
         """Until writes that were sent after this call are confirmed."""
         wanted = self.tally.confirmed + 10
-        wait_until("Redis confirms writes", lambda: self.tally.confirmed >= wanted, every=0.05)
+        wait_until("the server confirms writes", lambda: self.tally.confirmed >= wanted, every=0.05)
         return self.tally
 
     def check(self) -> None:
         assert not self.tally.lost, f"{self.tally.lost} of {self.tally.confirmed} confirmed writes are lost"
+
+
+class PostgreSQLClient(CountingClient):
+    """Counts in the table TABLE of a PostgreSQL that trusts the user `postgres`."""
+
+    TABLE = "create table if not exists counts (key text primary key, count bigint)"
+
+    def count(self, connection: BufferedRWPair) -> None:
+        self.ask(connection, b"", b"\0\3\0\0user\0postgres\0\0")
+        super().count(connection)
+
+    def increment(self, connection: BufferedRWPair) -> int:
+        query = (f"insert into counts values ('{self.key}', 1) "
+                 "on conflict (key) do update set count = counts.count + 1 returning count\0")
+        # A row begins with the number of its columns and the length of the first.
+        return int(self.ask(connection, b"Q", query.encode())[6:])
+
+    @staticmethod
+    def ask(connection: BufferedRWPair, kind: bytes, body: bytes) -> bytes:
+        """Sends a message, and reads until the server is ready for the next. Returns the last row."""
+        connection.write(kind + (len(body) + 4).to_bytes(4) + body)
+        connection.flush()
+        row = b""
+        while kind != b"Z":
+            kind = connection.read(1)
+            body = connection.read(int.from_bytes(connection.read(4)) - 4) if kind else b"the connection has ended"
+            if kind in (b"E", b""):
+                raise ValueError(body)
+            row = body if kind == b"D" else row
+        return row
