@@ -156,10 +156,15 @@ bench-elections: images ## What each way to elect costs, and how soon it has a n
 	@scripts/bench-elections
 
 .PHONY: bench-protection
-bench-protection: images ## What poise.protect costs, with an interval and with `always`, and how soon an app answers after a power cut
+bench-protection: images ## What standbys cost: snapshots at an interval, and synchronous replication
 	@scripts/prerequisites tests
 	@scripts/bench-protection
 	@scripts/bench-always
+
+.PHONY: bench-failover
+bench-failover: images ## How soon an app answers after a power cut and what it loses, beside Swarm, Nomad and Patroni (needs micromamba)
+	@scripts/prerequisites tests
+	@scripts/bench-failover
 
 .PHONY: bench-database
 bench-database: images ## How old the copy of PostgreSQL gets under pgbench, and how much is written for it; prints JSON
