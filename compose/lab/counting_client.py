@@ -1,4 +1,4 @@
-"""A Redis that syncs each write, and a client that counts the writes which Redis has confirmed."""
+"""A Redis that syncs each write, and clients that count the writes which Redis or PostgreSQL has confirmed."""
 
 import ctypes
 import itertools
