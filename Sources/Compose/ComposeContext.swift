@@ -179,9 +179,10 @@ struct ComposeContext {
         contentPaths[kind, default: [:]][source.key] = folder?.absolute(text)
         return section.check(option.line) { [folder] () throws(InputError) in
             guard let folder else { throw Self.missingFolder(text) }
-            guard let file = try folder.files(at: folder.absolute(text), target: "/", isChangeable: false).first
-            else { throw InputError("the file `\(text)` doesn't exist", "create it") }
-            return file.content.bytes
+            guard let content = try folder.content(of: folder.absolute(text)) else {
+                throw InputError("the file `\(text)` doesn't exist", "create it")
+            }
+            return content
         }
     }
 

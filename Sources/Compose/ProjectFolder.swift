@@ -69,55 +69,12 @@ package struct ProjectFolder {
         ([project ?? "folder"] + ComposeFile.nameParts(ofPath: relativePath)).joined(separator: ".")
     }
 
-    /// The file or folder with everything in it, as an app gets its own copy at `target`. A link in it can't give the
-    /// app other files of this computer.
-    package func files(at path: String, target: String, isChangeable: Bool) throws(InputError) -> [AppFile] {
-        guard let top = location(of: path) else { return [] }
-        let readable = place.map { [top, $0] + others }
-        var files: [AppFile] = []
-        var size = 0
-        var rest = [(top, target)]
-        while let (source, place) = rest.popLast() {
-            var status = stat()
-            guard stat(source, &status) == 0, readable.map({ Self.leads(source, into: $0) }) != false else { continue }
-            let isFolder = status.st_mode & S_IFMT == S_IFDIR
-            guard isFolder || status.st_mode & S_IFMT == S_IFREG else { continue }
-            size += isFolder ? 0 : Int(status.st_size)
-            guard size <= FilePack.byteLimit, files.count + rest.count < FilePack.fileLimit else {
-                throw InputError(
-                    "`\(path)` is too large to come with the app",
-                    "above \(FilePack.byteLimit >> 20) MiB, mount the folder that has the file: a folder may have "
-                        + "any size"
-                )
-            }
-            var content: [UInt8] = []
-            if isFolder {
-                for name in Self.names(in: source) { rest.append(("\(source)/\(name)", "\(place)/\(name)")) }
-            } else {
-                do { content = try DurableFile(path: source).read(limit: FilePack.byteLimit) ?? [] } catch {
-                    throw InputError("\(error)", "let the user that runs this command read it")
-                }
-            }
-            files.append(
-                AppFile(
-                    path: place, content: content, isFolder: isFolder, mode: UInt16(status.st_mode & 0o7777),
-                    owner: status.st_uid, group: status.st_gid, isChangeable: isChangeable))
+    /// Of a secret or config; nil if the file is missing.
+    func content(of file: String) throws(InputError) -> [UInt8]? {
+        guard let location = location(of: file) else { return nil }
+        do { return try DurableFile(path: location).read(limit: FilePack.byteLimit) } catch {
+            throw InputError(
+                "\(error)", "name a file of at most \(FilePack.byteLimit >> 20) MB that this command may read")
         }
-        // Folders come before what is in them.
-        return files.sorted { $0.path.utf8.lexicographicallyPrecedes($1.path.utf8) }
-    }
-
-    /// In descending order, without `.` and `..`.
-    private static func names(in folder: String) -> [String] {
-        guard let handle = opendir(folder) else { return [] }
-        defer { closedir(handle) }
-        var names: [String] = []
-        while let entry = readdir(handle) {
-            let name = withUnsafePointer(to: &entry.pointee.d_name) {
-                $0.withMemoryRebound(to: CChar.self, capacity: 256) { String(cString: $0) }
-            }
-            if name != ".", name != ".." { names.append(name) }
-        }
-        return names.sorted(by: >)
     }
 }

@@ -432,6 +432,7 @@ paths:
                         state: { enum: [running, revivable, stopped], description: Docker starts a revivable one when it starts itself. }
                         data: { type: array, items: { $ref: "#/components/schemas/StoredName" } }
                         project: { type: string, description: Its project of Docker Compose. }
+                  freeBytes: { type: integer, description: Of the disk with Docker's data. }
                   ticket: { type: string, description: "For one `POST /data/requests`." }
         "400":
           description: "`invalid-json`"

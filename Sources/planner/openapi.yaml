@@ -1202,7 +1202,7 @@ components:
               owner: {type: integer}
               group: {type: integer}
               isChangeable: {type: boolean, description: "whether the app's own changes stay until the specification has a new content"}
-              isMounted: {type: boolean, description: "since format 6: whether the container mounts it. Then `content` is a pack of a file or a folder"}
+              isPacked: {type: boolean, description: "since format 6: whether `content` is a pack of a file or a folder. The container mounts it, unless it is changeable"}
         sealed:
           type: array
           description: >-

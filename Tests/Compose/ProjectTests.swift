@@ -26,16 +26,15 @@ import Testing
         for (link, target) in [("conf/own", "../own"), ("conf/secret", "../../disk/secret"), ("data", "../disk")] {
             symlink(target, device.file("shop/\(link)"))
         }
-        func files(_ name: String, knownAs path: String) throws -> [String] {
-            try ProjectFolder(path: path, place: device.file("shop"))
-                .files(at: "\(path)/\(name)", target: "/in", isChangeable: false).map(\.path)
+        func content(_ name: String, knownAs path: String) throws -> [UInt8]? {
+            try ProjectFolder(path: path, place: device.file("shop")).content(of: "\(path)/\(name)")
         }
-        for path in [device.file("shop"), "/laptop/shop"] {
-            #expect(try files("conf", knownAs: path) == ["/in", "/in/own"])
-        }
+        #expect(try content("conf/own", knownAs: "/laptop/shop") == [1])
         // Docker follows a mount's own link. That of another computer means nothing here.
-        #expect(try files("data", knownAs: device.file("shop")) == ["/in", "/in/secret"])
-        #expect(try files("data", knownAs: "/laptop/shop").isEmpty)
+        for name in ["conf/secret", "data/secret"] {
+            #expect(try content(name, knownAs: device.file("shop")) == [1])
+            #expect(try content(name, knownAs: "/laptop/shop") == nil)
+        }
     }
 
     private func write(_ text: String, to name: String, in folder: TemporaryDirectory) {
@@ -184,9 +183,8 @@ import Testing
         write("small", to: "small", in: folder)
         let packs = try ["large", "small"].map { try #require(try FilePack(of: try SyncedTree(folder.file($0)))) }
         var app = AppSpecification(name: "a", image: "b")
-        app.files = zip(packs, ["/c", "/s"]).map { AppFile(mounting: $0, at: $1) }
-        app.files += try ProjectFolder(path: folder.path).files(
-            at: folder.file("large"), target: "/own", isChangeable: true)
+        app.files = zip(packs, ["/c", "/s"]).map { AppFile(packing: $0, at: $1) }
+        app.files.append(AppFile(path: "/own", content: folder.read("large/file"), isChangeable: true))
         let archives = try app.archiveLargeFiles()
         #expect(app.files.map(\.path) == ["/c", "/s", "/own"] && app.files[1].archive == nil)
         #expect(app.files[0].content.bytes == packs[0].digest.bytes)

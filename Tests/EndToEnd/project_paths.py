@@ -234,5 +234,54 @@ def nested_folders_are_fetched_once(site):
     assert sh(site["pi1"], "cd /root/media; ls -A; cat films/*").split() == ["films", "own", "new"]
 
 
+def readers_of_a_large_folder_stay_apart(site):
+    """Replicas that read a folder which is too large for their version run on different devices, get its edits, and see a later writer"""
+    prepare(site)
+    web = IDLE | {"volumes": ["./films:/films:ro"], "deploy": {"replicas": 3, "placement": {"max_replicas_per_node": 1}}}
+    replicas = ["web.cinema", "web-2.cinema", "web-3.cinema"]
+
+    def seen():
+        return {inside(site, app, "sh", "-c", "cd /films; echo * $(cat title)") for app in replicas}
+
+    sh(site["pi1"], "mkdir -p /root/cinema/films; cd /root/cinema/films; head -c 65M /dev/urandom >large; echo 1 | tee title private")
+    up(site, "cinema", {"web": web})
+    assert len({where(site, app) for app in replicas}) == 3 and seen() == {"large private title 1"}
+    sh(site["pi1"], "cd /root/cinema; echo 2 >films/title; rm films/private; poise restart")
+    assert seen() == {"large title 2"}
+
+    assert "+web-3.cinema" in poise(site, "volumes").stdout
+    web["deploy"] = {"replicas": 2}
+    replicas.pop()
+    up(site, "cinema", {"web": web})
+    assert "+web-3.cinema" not in poise(site, "volumes").stdout and where(site, replicas[0]) != where(site, replicas[1])
+
+    up(site, "studio", {"cut": IDLE | {"volumes": ["../cinema/films:/out"]}})
+    inside(site, "cut.studio", "touch", "/out/new")
+    assert seen() == {"large new title 2"}
+
+
+def own_copies_stay_in_step(site):
+    """Each app of a global service gets the links, edits and deletions of a folder that it writes to, by `up` and by `restart`"""
+    prepare(site)
+    agent = {"agent": IDLE | {"volumes": ["./conf:/conf"], "deploy": {"mode": "global"}}}
+    apps = [f"agent-{device.name}.fleet" for device in site.devices]
+
+    def everywhere(script):
+        return {inside(site, app, "sh", "-ec", f"cd /conf; {script}") for app in apps}
+
+    sh(site["pi1"], "mkdir -p /root/fleet/conf; cd /root/fleet/conf; echo 1 | tee a private state; ln -s a link; touch -d @86400 a")
+    up(site, "fleet", agent)
+    assert everywhere("echo own >state; touch /layer; echo $(readlink link) $(stat -c %Y a)") == {"a 86400"}
+    sh(site["pi1"], "cd /root/fleet; echo 2 >conf/a; rm conf/private conf/state; poise restart")
+    assert everywhere("echo * $(cat link state /layer)") == {"a link state 2 own"}
+    down(site, "fleet")
+    sh(site["pi1"], "echo 3 >/root/fleet/conf/a")
+    up(site, "fleet", agent)
+    assert everywhere("cat a") == {"3"}
+    sh(site["pi1"], "mkdir -p /root/ci/fleet/conf; cd /root/ci/fleet; cp /root/fleet/compose.yaml .; echo 4 >conf/a; poise up")
+    assert everywhere("echo * $(cat link)") == {"a link state 4"}
+
+
 TESTS = [edits_are_shipped, readers_see_the_writer, edit_for_absent_device, shipments_follow_the_data, down_brings_the_data_back,
-         earlier_copies_carry_over, folders_of_one_name, nested_folders_are_fetched_once]
+         earlier_copies_carry_over, folders_of_one_name, nested_folders_are_fetched_once, readers_of_a_large_folder_stay_apart,
+         own_copies_stay_in_step]

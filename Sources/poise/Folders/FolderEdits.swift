@@ -79,16 +79,16 @@ struct FolderEdits {
             guard let location = folder.location(of: mount.path), Files.exists(location) else { continue }
             let pack = try FilePack(of: try SyncedTree(location))
             guard pack?.number != mount.sent else { continue }
-            let isMounted = apps.contains {
-                $0.familyName == mount.app && $0.files.contains { $0.path == mount.target && $0.isMounted == true }
+            let isPacked = apps.contains {
+                $0.familyName == mount.app && $0.files.contains { $0.path == mount.target && $0.isPacked == true }
             }
-            guard let pack, isMounted else {
+            guard let pack, isPacked else {
                 Console.show(
                     "warning: \(mount.app) gets your changes in \(Table.printable(mount.path)) only by `poise up`")
                 continue
             }
             packs.append((mount, pack))
-            if let index = known.mounts.firstIndex(of: mount) { known.mounts[index].sent = pack.number }
+            if let index = known.mounts.firstIndex(of: mount) { known.mounts[index].noteSent(pack) }
         }
         guard !packs.isEmpty else { return [] }
         let secret = try await client.secrets().site

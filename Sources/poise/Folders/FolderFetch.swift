@@ -20,7 +20,8 @@ struct FolderFetch {
         async throws
     {
         let site = try await SiteData(client.planner)
-        var staying = DataName.outermost(removed.flatMap(\.data).filter { ProjectTree.contains($0.name) })
+        var staying = DataName.outermost(
+            removed.flatMap(\.data).filter { ProjectTree.contains($0.name) && !ReaderCopies.isCopy($0) })
         let (own, used) = (Set(removed.compactMap(\.project) + [project].compactMap(\.self)), staying)
         // A project that is down already has left in the cluster what these apps were still writing to.
         let placed = Set(site.apps.compactMap(\.specification.project))
@@ -31,7 +32,7 @@ struct FolderFetch {
                 let (folder, known) = try KnownFolders().folder(of: project, named: isOfFile ? file?.folder : nil)
             else { continue }
             let fetch = FolderFetch(folder: folder, client: client)
-            for root in FolderSync.Root.all(of: known.mounts)
+            for root in FolderSync.Root.all(of: known.mounts.filter { $0.data != $0.readerCopy })
             where own.contains(project) || used.contains(where: { $0 != root.name && root.name.contains($0) }) {
                 staying.removeAll(where: root.name.contains)
                 let reason: String?

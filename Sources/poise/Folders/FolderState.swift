@@ -10,6 +10,7 @@ struct FolderState {
     var deleted: Set<TreePath> = []
     /// Whether it is within the limits of a ``FilePack``.
     var isSmall = true
+    var bytes: Int64 = 0
 
     /// As it is now.
     subscript(path: TreePath) -> SyncedFile? { changed[path] ?? (deleted.contains(path) ? nil : record[path]) }
@@ -65,7 +66,7 @@ extension FolderState {
             }
         }
         deleted = Set(unseen.keys).subtracting(omitted)
-        isSmall = count < FilePack.fileLimit && size <= FilePack.byteLimit
+        (isSmall, bytes) = (count < FilePack.fileLimit && size <= FilePack.byteLimit, size)
     }
 
     /// See ``SyncedFile/stamp``. Of folders only the root has one.

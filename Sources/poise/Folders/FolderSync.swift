@@ -70,7 +70,8 @@ struct FolderSync {
                 continue
             }
             compared[root.name] = found
-            describe(found.plan, of: root, isNew: found.listing == nil)
+            let isTold = roots.contains { $0.path == root.path && $0.name != root.name && compared[$0.name] != nil }
+            if !isTold || found.plan.needsAnswer { describe(found.plan, of: root, isNew: found.listing == nil) }
         }
         if compared.values.contains(where: \.plan.needsAnswer) { throw question() }
     }
@@ -114,7 +115,7 @@ struct FolderSync {
         let (record, device) = (site.record(root.name), site.holders(around: root.name).first)
         let hasData = device != nil || record != nil
         var state = try folder.state(
-            of: root.path, record: hasData ? try KnownFolders().files(at: root.path, of: folder) : [:])
+            of: root.path, record: hasData ? try syncedFiles(of: root) : [:])
         guard hasData else {
             return Comparison(state: state, plan: ShipmentPlan(state, FolderListing(), choice: choice))
         }
@@ -137,6 +138,11 @@ struct FolderSync {
         if withoutHistory.contains(root.name) { listing?.lacksHistory = true }
         let plan = ShipmentPlan(state, listing ?? FolderListing(), choice: choice)
         return Comparison(state: state, plan: plan, device: device, listing: listing, forgotten: forgotten)
+    }
+
+    private func syncedFiles(of root: Root) throws -> [TreePath: SyncedFile] {
+        try ReaderCopies.key(of: root.name, folder).map(KnownFolders().record.files)
+            ?? KnownFolders().files(at: root.path, of: folder)
     }
 
     private func describe(_ plan: ShipmentPlan, of root: Root, isNew: Bool) {
@@ -237,7 +243,7 @@ struct FolderSync {
         guard !isFirst || !plan.steps.isEmpty || makesMissing else { return done[root.name] = "" }
         let device =
             if let known = found.device { known } else {
-                try await chooser.device(for: root, isSmall: found.state.isSmall)
+                try await chooser.device(for: root, with: found.state)
             }
         if plan.steps.contains(where: \.keeps), try await stopUsers(of: root) {
             plan = try await compare(root, try await SiteData(client.planner)).plan
@@ -256,7 +262,9 @@ struct FolderSync {
                     origin: isAdoption ? .app : $0.origin)
             }
         }
-        let (record, key) = (KnownFolders().record, folder.key(of: root.path))
+        let (record, key) = (
+            KnownFolders().record, ReaderCopies.key(of: root.name, folder) ?? folder.key(of: root.path)
+        )
         if isFirst {
             try record.replace(below: key, by: agreed.compactMapValues(\.self))
         } else {

@@ -11,7 +11,7 @@ struct PathMount: Codable, Equatable {
         case version
         /// They are data with one place, which is kept in step with the folder.
         case data(DataName)
-        /// The app has a copy of its own, which begins with the files of its version.
+        /// They are part of the app's version, which the device unpacks into a volume that the app may write to.
         case copy
     }
 
@@ -32,19 +32,43 @@ struct PathMount: Codable, Equatable {
     var way = Way.copy
     /// Unless it is data: the `FilePack.number` of its files as they were last sent.
     var sent: UInt64?
+    /// Of a folder of which the app has a copy: all paths that it has been sent with. Only these can count as deleted.
+    var sentPaths: [Base64Bytes]?
     /// Of a read-only folder: the paths in it at which something else is mounted, and whether that is a folder.
     var mountPoints: [String: Bool] = [:]
 
     var name: DataName { DataName(kind: .folder, name: place) }
     var data: DataName? { if case .data(let name) = way { name } else { nil } }
 
+    mutating func noteSent(_ pack: FilePack) {
+        sent = pack.number
+        guard way == .copy else { return }
+        sentPaths = (pack.entries + deletions(in: pack)).map { Base64Bytes($0.path.bytes) }
+    }
+
+    private func deletions(in pack: FilePack) -> [FilePack.Entry] {
+        let gone = Set((sentPaths ?? []).map { TreePath.root.appending($0.bytes) }).subtracting(
+            pack.entries.map(\.path))
+        return gone.sorted().prefix(FilePack.fileLimit - pack.entries.count).map {
+            FilePack.Entry($0, FileState(.other))
+        }
+    }
+
     /// The file of the app's version. It has the mount points, because Docker can't make them in a read-only folder.
     func file(with pack: FilePack) -> AppFile {
+        if way == .copy, let top = pack.entries.first {
+            let isFolder = top.state.kind == .folder
+            return isFolder
+                ? AppFile(packing: FilePack(pack.entries + deletions(in: pack)), at: target, isChangeable: true)
+                : AppFile(
+                    path: target, content: top.content, mode: UInt16(top.state.mode), owner: top.state.owner,
+                    group: top.state.group, isChangeable: true)
+        }
         let places = mountPoints.compactMap { path, isFolder in TreePath(below: path).map { ($0, isFolder) } }
         var missing = Dictionary(places + places.flatMap(\.0.ancestors).map { ($0, true) }) { $1 }
         for entry in pack.entries { missing[entry.path] = nil }
         let added = missing.map { FilePack.Entry($0, FileState($1 ? .folder : .file, mode: 0o755)) }
-        return AppFile(mounting: FilePack(pack.entries + added), at: target)
+        return AppFile(packing: FilePack(pack.entries + added), at: target)
     }
 
     /// Whether one of the two can see what the other writes.
@@ -176,6 +200,9 @@ struct KnownFolders {
             guard !all.contains(where: { $0.computer == old.computer && $0.path == old.path }) else { continue }
             try record.replace(
                 below: UserFolder(computer: old.computer, stamp: "", path: "").key(of: old.path), by: [:])
+        }
+        for old in before where !all.contains(where: { ($0.computer, $0.stamp) == (old.computer, old.stamp) }) {
+            try record.replace(below: ReaderCopies.key(computer: old.computer, stamp: old.stamp), by: [:])
         }
         if all != before { try file.write(try JSON.encode(all)) }
     }

@@ -43,13 +43,13 @@ struct PathDeployment {
             }
             let written = app.volumes.filter { !$0.readOnly && content.projectPaths.contains($0.source) }
             writtenPaths[app.name] = Set(written.map(\.source))
-            try paths?.fit(&app, earlier: earlier, canMount: canMount)
+            paths?.fit(&app, earlier: earlier, canMount: canMount)
             try app.mountFilesThatCannotBeCopied()
             do { content.archives.merge(try app.archiveLargeFiles()) { $1 } } catch {
                 throw InputError("\(app.name): \(error.problem)", error.remedy)
             }
             if !isForced { keepUnchangedFiles(of: &app, earlier) }
-            guard canMount || app.anchor == nil && !app.files.contains(where: { $0.isMounted == true }) else {
+            guard canMount || app.anchor == nil && !app.files.contains(where: { $0.isPacked == true }) else {
                 throw InputError(
                     "\(app.name) mounts files beside its Compose file, and not all devices have this version of Poise",
                     "finish `poise upgrade` first")
@@ -66,7 +66,7 @@ struct PathDeployment {
     /// Other times alone, as those of a fresh clone, make no new version.
     private mutating func keepUnchangedFiles(of app: inout AppSpecification, _ earlier: AppSpecification?) {
         guard let earlier else { return }
-        let kept = app.withMountedFiles(of: earlier)
+        let kept = app.withPacks(of: earlier)
         if kept.files.map(\.packDigest) == app.files.map(\.packDigest), kept.filesImage == earlier.filesImage {
             app = kept
         } else {
@@ -157,6 +157,7 @@ struct PathDeployment {
         try await sync?.setAside(
             paths?.relocations.filter { $0.earlierPath != nil }.map(\.source.name) ?? [], tells: false)
         sync?.stopped = []
+        if let paths, let sync { try await ReaderCopies.removeUnused(of: paths, sync.client) }
         return try await sync?.complete(chooser) != false
     }
 
@@ -182,9 +183,9 @@ extension AppSpecification {
                 "add `:ro` to its mount, or mount the folder around it")
         }
         let folders =
-            files.filter { $0.isMounted == true }.map(\.path)
+            files.filter { $0.isPacked == true && !$0.isChangeable }.map(\.path)
             + volumes.filter { ProjectTree.contains($0.source) }.map(\.target)
-        for (index, file) in files.enumerated() where file.isMounted != true && !file.isChangeable {
+        for (index, file) in files.enumerated() where file.isPacked != true && !file.isChangeable {
             guard options.readOnly || folders.contains(where: { DataName.isBelow(file.path, $0) }) else { continue }
             files[index] = file.mounted()
         }

@@ -11,20 +11,20 @@ struct ProjectPaths {
     let folder: UserFolder
     private let project: DeliveredProject
     private let client: DataClient
-    private var site: SiteData
+    private(set) var site: SiteData
     private let isAdoption: Bool
     private(set) var known: KnownFolder
     /// See ``FolderMap/firstCheckout``.
-    private let firstCheckout: String?
+    let firstCheckout: String?
     /// Of the apps that are about to be submitted.
     private(set) var mounts: [PathMount] = []
     /// Of the file's other apps, and of other projects on this device.
-    private var others: [PathMount] = []
+    private(set) var others: [PathMount] = []
     /// By ``PathMount/app``: the file's apps.
-    private var apps: [String: AppSpecification] = [:]
-    private var packs: [String: FilePack] = [:]
+    private(set) var apps: [String: AppSpecification] = [:]
+    private(set) var packs: [String: FilePack] = [:]
     /// By project.
-    private var anchors: [String: String] = [:]
+    private(set) var anchors: [String: String] = [:]
     /// Data that gets a new place first.
     private(set) var relocations: [Relocation] = []
     /// Of apps that are not submitted, and must now use the same data as those that are.
@@ -107,11 +107,11 @@ struct ProjectPaths {
         folder.location(of: mount.path).flatMap { Files.exists($0) ? $0 : nil }
     }
 
-    private func isFile(_ mount: PathMount) -> Bool {
+    func isFile(_ mount: PathMount) -> Bool {
         location(of: mount).map { !Files.isFolder($0) } ?? ComposeMounts.seemsFile(mount.path)
     }
 
-    private func hasData(around mount: PathMount) -> Bool {
+    func hasData(around mount: PathMount) -> Bool {
         site.records.contains { $0.name.overlaps(mount.name) } || !site.users(of: mount.name).isEmpty
     }
 
@@ -122,16 +122,20 @@ struct ProjectPaths {
         if !unknown.isEmpty { await site.survey(DataQuery(names: unknown.map(\.earlierData)), client) }
         for (index, mount) in mounts.enumerated() {
             mounts[index].way = try await way(of: mount)
-            if mounts[index].data == nil { mounts[index].sent = try pack(of: mount)?.number }
+            if mounts[index].way == .copy {
+                mounts[index].sentPaths = earlier.last { $0.app == mount.app && $0.path == mount.path }?.sentPaths
+            }
+            if mounts[index].data == nil, let pack = try pack(of: mount) { mounts[index].noteSent(pack) }
             if mounts[index].way == .version { mounts[index].mountPoints = mountPoints(in: mount) }
         }
+        try await separateReaders()
         let shared = mounts.filter { $0.data != nil }
         joining = others.filter { other in
             apps[other.app]?.options.global == nil && !other.app.hasSuffix("/global")
                 && shared.contains(where: other.shares)
         }
         let all = shared + joining
-        for (index, mount) in mounts.enumerated() where mount.data != nil {
+        for (index, mount) in mounts.enumerated() where mount.data != nil && mount.data != mount.readerCopy {
             guard let volume = try earlierVolume(of: mount), !hasData(around: mount),
                 all.allSatisfy({ !$0.name.overlaps(mount.name) || $0.place == mount.place && $0.volume == mount.volume }
                 )
@@ -173,6 +177,11 @@ struct ProjectPaths {
         if isWritten, isGlobal || beginsAnew && !hasData(around: mount), try tree.map(FilePack.holds) != false {
             if !isFile(mount) { try checkVolumeOfCopy(mount) }
             return .copy
+        }
+        if !isWritten, present(mount)?.data.contains(mount.readerCopy) == true, !hasOtherWriter(mount),
+            try tree.map(FilePack.holds) != true
+        {
+            return .data(mount.readerCopy)
         }
         let isData = if isWritten || isGlobal { isWritten } else { try await hasAppsFiles(mount) }
         if !isData, try mount.isContent || pack(of: mount) != nil { return .version }
@@ -216,18 +225,64 @@ struct ProjectPaths {
     /// Whether the cluster has other files at a path than the user, though no app of this computer writes there now.
     private func hasAppsFiles(_ mount: PathMount) async throws -> Bool {
         guard hasData(around: mount) else { return false }
-        let writers = site.users(of: mount.name).map(\.specification).filter { app in
+        guard !hasOtherWriter(mount), try location(of: mount).map({ try FilePack.holds(try SyncedTree($0)) }) == true
+        else { return true }
+        return await hasNews(at: mount) ?? (present(mount)?.data.contains(mount.name) == true)
+    }
+
+    /// Whether an app of another project writes there.
+    private func hasOtherWriter(_ mount: PathMount) -> Bool {
+        site.users(of: mount.name).map(\.specification).contains { app in
             apps[app.familyName] == nil && app.data.contains { $0.overlaps(mount.name) && !app.onlyReads($0) }
         }
-        guard writers.isEmpty, try location(of: mount).map({ try FilePack.holds(try SyncedTree($0)) }) == true else {
-            return true
-        }
-        let isData = present(mount)?.data.contains(mount.name) == true
-        guard let device = site.holders(around: mount.name).first, !device.isAbsent else { return isData }
+    }
+
+    /// Whether `poise down` would fetch anything; nil if the data's device can't tell.
+    private func hasNews(at mount: PathMount) async -> Bool? {
+        guard let device = site.holders(around: mount.name).first, !device.isAbsent else { return nil }
         let fetch = FolderFetch(folder: folder, client: client)
-        return
-            (try? await fetch.plan(for: mount.name, at: mount.path, on: device, tracked: { _ in [] })?.plan.hasNews
-            == true) ?? isData
+        return try? await fetch.plan(for: mount.name, at: mount.path, on: device, tracked: { _ in [] })?.plan.hasNews
+            == true
+    }
+
+    /// Gives ``ReaderCopies`` to the apps that only a large folder without a writer would tie to another's device.
+    private mutating func separateReaders() async throws {
+        var room: [String: Int] = [:]
+        for (index, mount) in mounts.enumerated() where mount.isReadOnly && mount.data == mount.name {
+            guard site.devices.count > 1, !isAdoption, !(mounts + others).contains(where: mount.shares),
+                !hasOtherWriter(mount), let location = location(of: mount), isTiedOnlyByReading(index)
+            else { continue }
+            if room[mount.path] == nil {
+                let hasNews = hasData(around: mount) ? await hasNews(at: mount) != false : false
+                await site.survey(DataQuery(names: [mount.name]), client)
+                let bytes = try SyncedTree(location).bytes
+                let places = site.devices.reduce(0) { $0 + ReaderCopies.room(on: $1, for: bytes) }
+                room[mount.path] = hasNews ? -1 : max(0, places - (hasData(around: mount) ? 0 : 1))
+            }
+            let needed = site.record(mount.readerCopy) == nil ? 1 : 0
+            guard let left = room[mount.path], left >= needed else { continue }
+            (mounts[index].way, room[mount.path]) = (.data(mount.readerCopy), left - needed)
+        }
+    }
+
+    /// Whether another app keeps the data at a mount's place, and shares nothing else with the mount's app.
+    private func isTiedOnlyByReading(_ index: Int) -> Bool {
+        let mount = mounts[index]
+        guard let app = apps[mount.app] else { return false }
+        let users = site.users(of: mount.name).map(\.specification.familyName)
+        let first =
+            users.filter { !users.contains(mount.app) || $0 < mount.app }
+            + mounts[..<index].filter { $0.data?.overlaps(mount.name) == true }.map(\.app)
+        let all = mounts + others
+        func isGrouped(with name: String) -> Bool {
+            apps[name].map { other in
+                other.sharesNetwork(with: app) || other.data.contains { $0.kind == .volume && app.data.contains($0) }
+            } == true
+                || all.contains { own in own.app == mount.app && all.contains { $0.app == name && $0.shares(with: own) }
+                }
+        }
+        let holders = first.filter { $0 != mount.app }
+        return !holders.isEmpty && !holders.contains(where: isGrouped)
     }
 
     // MARK: Data from before
@@ -267,127 +322,23 @@ struct ProjectPaths {
     }
 }
 
-// MARK: - The apps
-
-extension ProjectPaths {
-    /// Gives an app the files or the data in place of the user's paths.
-    ///
-    /// - Parameter earlier: its present version, decrypted.
-    func fit(_ app: inout AppSpecification, earlier: AppSpecification?, canMount: Bool) throws {
-        let own = mounts.filter { $0.app == app.familyName }
-        for mount in own {
-            let index = app.volumes.firstIndex { $0.target == mount.target }
-            switch mount.way {
-            case .data(let name):
-                app.files.removeAll { $0.path == mount.target }
-                app.use(name, for: mount)
-            case .version where mount.isContent:
-                // Mounting it would replace a container from before format 6, though nothing has changed.
-                guard let place = app.files.firstIndex(where: { $0.path == mount.target }), canMount,
-                    earlier?.files.contains(app.files[place]) != true
-                else { continue }
-                app.files[place] = app.files[place].mounted(
-                    time: location(of: mount).flatMap { Files.status(of: $0) }?.changeTime ?? 0)
-            case .version:
-                app.volumes.removeAll { $0.target == mount.target }
-                // A checkout lacks what lies outside of the project's folder.
-                let isLeftOut = location(of: mount) == nil && !mount.path.isWithin(folder.path)
-                let kept = isLeftOut ? earlier?.files.first { $0.path == mount.target && $0.isMounted == true } : nil
-                app.files += [kept ?? packs[mount.path].map(mount.file)].compactMap(\.self)
-            case .copy:
-                guard let index else { continue }
-                let named = app.volumes[index].source
-                app.files += try project.projectFolder.files(at: named, target: mount.target, isChangeable: true)
-                if isFile(mount) { app.volumes.remove(at: index) } else { app.use(mount.earlierData, for: mount) }
-            }
-        }
-        if app.data.contains(where: { ProjectTree.contains($0.name) }) {
-            app.labels[AppSpecification.anchorLabel] = known.anchor
-        }
-    }
-
-    /// For an app of the file that is not submitted, so that its data is known by its name in the cluster.
-    func fitData(of app: inout AppSpecification) {
-        for mount in others where mount.app == app.familyName && !mount.isContent { app.use(mount.name, for: mount) }
-    }
-
-    /// The present version of an app in ``joining``, with the shared data in place of its own files.
-    ///
-    /// - Parameter present: decrypted.
-    func joined(_ present: AppSpecification) -> AppSpecification {
-        var app = present
-        let targets = others.filter { $0.app == app.familyName }.map(\.target)
-        for mount in joining where mount.app == app.familyName {
-            let hasVolume = app.volumes.contains { $0.target == mount.target && $0.source.hasPrefix(mount.volume) }
-            guard hasVolume || app.files.contains(where: { $0.path == mount.target }) else { continue }
-            let inner = targets.filter { DataName.isBelow($0, mount.target) }
-            app.files.removeAll { $0.path.isWithin(mount.target) && !inner.contains(where: $0.path.isWithin) }
-            app.use(mount.name, for: mount)
-            app.labels[AppSpecification.anchorLabel] = app.project.flatMap { anchors[$0] }
-        }
-        return app
-    }
-
-    var warnings: [String] {
-        let ofCheckout = firstCheckout.map {
-            "\(Table.printable(folder.path)) counts as a second checkout of \(Table.printable($0)), and has the same "
-                + "data. For a project of its own, add -p with another name"
-        }
-        let large = mounts.filter { mount in
-            mount.data == mount.name && present(mount)?.data.contains(mount.name) != true && !hasData(around: mount)
-                && !(mounts + others).contains { $0.name.overlaps(mount.name) && !$0.isReadOnly }
-        }
-        let ofSize = Set(large.map(\.path)).sorted().map {
-            "\(Table.printable($0)) is too large for each device to get it, so the apps that mount it run on one device"
-        }
-        return [ofCheckout].compactMap(\.self) + ofSize + warningsOnAbsolutePaths
-    }
-
-    /// Paths of a device around or in the project's data. An app that mounts one sees the user's folder, and not that.
-    private var warningsOnAbsolutePaths: [String] {
-        guard !folder.isCopy else { return [] }
-        let specifications =
-            apps.values.map { ($0, true) }
-            + site.apps.map { ($0.specification, false) }.filter { apps[$0.0.familyName] == nil }
-        let found = specifications.flatMap { app, isOwn in
-            let paths = app.data.filter { name in
-                name.kind == .folder
-                    && !(mounts + others).contains { $0.app == app.familyName && $0.path == folder.real(name.name) }
-            }
-            return (isOwn ? mounts + others : mounts).compactMap { mount -> String? in
-                guard mount.data != nil, !mount.isReadOnly,
-                    let path = paths.first(where: { $0.name.isWithin(mount.path) || mount.path.isWithin($0.name) })
-                else { return nil }
-                return
-                    "\(app.name) doesn't see what \(mount.app) writes to \(Table.printable(mount.path)), because "
-                    + "it mounts \(Table.printable(path.name)) of its device: write that as a relative path"
-            }
-        }
-        return Set(found).sorted()
-    }
+extension PathMount {
+    var earlierData: DataName { DataName(kind: .volume, name: volume) }
 }
 
-extension PathMount {
-    fileprivate var earlierData: DataName { DataName(kind: .volume, name: volume) }
+extension SyncedTree {
+    fileprivate var bytes: Int64 {
+        get throws {
+            var sum: Int64 = 0
+            try scan { _, _, status in sum += Int64(status.st_blocks) * 512 }
+            return sum
+        }
+    }
 }
 
 extension FilePack {
     /// Differs if anything does, also a time.
     var number: UInt64 { Digest(of: encoded, domain: "poise/file-pack-state/1").number }
-}
-
-extension AppSpecification {
-    /// Mounts data in place of the volume or the path that it has had there.
-    mutating func use(_ name: DataName, for mount: PathMount) {
-        let new = VolumeMount(
-            kind: name.kind == .volume ? .volume : .bind, source: name.name, target: mount.target,
-            readOnly: mount.isReadOnly)
-        if let index = volumes.firstIndex(where: { $0.target == mount.target }) {
-            volumes[index] = new
-        } else {
-            volumes.append(new)
-        }
-    }
 }
 
 extension SiteData {

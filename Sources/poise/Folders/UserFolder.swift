@@ -42,7 +42,7 @@ struct UserFolder {
     }
 
     init(computer: String, stamp: String, path: String) {
-        let name = computer.filter { $0 != "/" && $0 != ":" }.drop { $0 == "." }
+        let name = computer.filter { !"/:+".contains($0) }.drop { $0 == "." }
         (self.computer, self.stamp, self.path) = (name.isEmpty ? "client" : String(name), stamp, path)
     }
 

@@ -109,7 +109,7 @@ private struct Checkout {
             }
             let top = ResolvedProject.absolute(mount.path, in: place)
             let isInside = top.isWithin(place) && Files.resolved(top).isWithin(Files.resolved(place))
-            if isInside, let file = app.files.first(where: { $0.path == mount.target && $0.isMounted == true }) {
+            if isInside, let file = app.files.first(where: { $0.path == mount.target && $0.isPacked == true }) {
                 try Files.makeFolder(top.folder)
                 try FilePack(encoded: file.archive.flatMap { archives[$0] } ?? file.content.bytes).write(
                     to: try SyncedTree(top))
@@ -166,7 +166,7 @@ private struct Checkout {
 
     /// The files of which the app has its own copies.
     private func copies(of app: AppSpecification, _ archives: [Digest: [UInt8]]) throws -> [AppFile] {
-        try app.files.filter { $0.isMounted != true }.flatMap { file in
+        try app.files.filter { $0.isPacked != true }.flatMap { file in
             guard let digest = file.archive else { return [file] }
             guard let files = archives[digest].flatMap(FileArchive.files) else {
                 throw Failure("the files of \(file.path) of \(app.name) are damaged")

@@ -15,13 +15,13 @@ public struct AppFile: FieldCodable, Codable, Hashable {
 
     /// Instead of a content: that of an archive with the file, or with the folder and all that is in it (see ``AppSpecification/filesImage``).
     public var archive: Digest?
-    /// True if the container mounts it read-only, and otherwise nil. Then its content is a `FilePack`, of which an
-    /// archive leaves only the digest here. Since format 6.
-    public var isMounted: Bool?
+    /// True if its content is a `FilePack`, of which an archive leaves only the digest here, and otherwise nil. The
+    /// container mounts it read-only, unless it is changeable: see ``ShippedFolder``. Since format 6.
+    public var isPacked: Bool?
 
     public init(
         path: String, content: [UInt8] = [], isFolder: Bool = false, mode: UInt16 = 0o644, owner: UInt32 = 0,
-        group: UInt32 = 0, isChangeable: Bool = false, archive: Digest? = nil, isMounted: Bool? = nil
+        group: UInt32 = 0, isChangeable: Bool = false, archive: Digest? = nil, isPacked: Bool? = nil
     ) {
         self.path = path
         self.content = Base64Bytes(content)
@@ -31,20 +31,20 @@ public struct AppFile: FieldCodable, Codable, Hashable {
         self.group = group
         self.isChangeable = isChangeable
         self.archive = archive
-        self.isMounted = isMounted
+        self.isPacked = isPacked
     }
 
     public static let fields = ByteFields(
-        Self.init(path:content:isFolder:mode:owner:group:isChangeable:archive:isMounted:),
+        Self.init(path:content:isFolder:mode:owner:group:isChangeable:archive:isPacked:),
         .text(\.path, "a file's path", limit: AppSpecification.textLimit),
         .bytes(\.content.bytes, "a file", limit: AppSpecification.byteLimit), .value(\.isFolder), .value(\.mode),
         .value(\.owner), .value(\.group), .value(\.isChangeable),
         ByteField<Self, Digest?>.since(2, .optional(\.archive), default: nil),
-        ByteField<Self, Bool?>.since(6, .optional(\.isMounted), default: nil))
+        ByteField<Self, Bool?>.since(6, .optional(\.isPacked), default: nil))
 
     public func validate() throws {
         guard DeviceMapping.isValid(target: path), mode <= 0o7777,
-            !isFolder || isMounted == true || content.bytes.isEmpty
+            !isFolder || isPacked == true || content.bytes.isEmpty
         else {
             throw ByteCodingError.invalid(what: "a file", value: path.debugDescription)
         }
@@ -52,11 +52,14 @@ public struct AppFile: FieldCodable, Codable, Hashable {
 }
 
 extension AppSpecification {
-    /// The same app with what the other one has in the mounted files of both. A container gets that at its next start.
-    public func withMountedFiles(of other: AppSpecification) -> AppSpecification {
+    /// The same app with what the other one has in the packs of both. A container gets that at its next start.
+    public func withPacks(of other: AppSpecification) -> AppSpecification {
         var app = self
-        for (index, file) in files.enumerated() where file.isMounted == true {
-            app.files[index] = other.files.first { $0.isMounted == true && $0.path == file.path } ?? file
+        for (index, file) in files.enumerated() where file.isPacked == true {
+            app.files[index] =
+                other.files.first {
+                    $0.isPacked == true && $0.path == file.path && $0.isChangeable == file.isChangeable
+                } ?? file
         }
         return app
     }

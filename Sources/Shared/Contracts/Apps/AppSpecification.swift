@@ -173,7 +173,7 @@ extension AppSpecification {
     /// Whether the two differ at most in their networks, their source, what their mounted files have, and in when the
     /// app starts, restarts, moves, and is saved or updated. Then one container serves for both.
     public func hasSameContainer(as other: AppSpecification) -> Bool {
-        var same = other.withMountedFiles(of: self)
+        var same = other.withPacks(of: self)
         (same.move, same.dependencies, same.restart) = (move, dependencies, restart)
         same.source = source
         same.options.restartLimits = options.restartLimits

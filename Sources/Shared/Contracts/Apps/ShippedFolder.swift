@@ -7,7 +7,7 @@ public struct ShippedFolder: Sendable {
     public let volume: DataName
     /// The path in the container.
     public let target: String
-    /// The app's files that belong to it. Some may be archives.
+    /// The app's files that belong to it. Since format 6 that is one pack.
     public private(set) var entries: [AppFile] = []
     /// Paths below the target at which something else is mounted.
     private let hidden: [String]
@@ -20,29 +20,10 @@ public struct ShippedFolder: Sendable {
         entries = app.files.filter { $0.isChangeable && contains($0.path) }
     }
 
-    private func contains(_ path: String) -> Bool {
+    /// Whether a path in the container lies in the volume.
+    public func contains(_ path: String) -> Bool {
         func isIn(_ folder: String) -> Bool { path == folder || DataName.isBelow(path, folder) }
         return isIn(target) && !hidden.contains(where: isIn)
-    }
-
-    /// Its files and folders by their path in the volume, such as `/conf/app.ini`. Its own path is empty.
-    ///
-    /// - Throws: ``Problem`` if an archive is missing or damaged.
-    public func files(from archives: [Digest: [UInt8]]) throws -> [String: AppFile] {
-        var files: [String: AppFile] = [:]
-        for entry in entries {
-            var unpacked = [entry]
-            if let digest = entry.archive {
-                guard let content = archives[digest].flatMap(FileArchive.files) else {
-                    throw Problem(409, "refused", "the files of \(entry.path) are damaged: submit the app again")
-                }
-                unpacked = content
-            }
-            for file in unpacked where contains(file.path) {
-                files[String(decoding: file.path.utf8.dropFirst(target.utf8.count), as: UTF8.self)] = file
-            }
-        }
-        return files
     }
 }
 

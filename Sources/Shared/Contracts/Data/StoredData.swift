@@ -82,6 +82,8 @@ public struct DataInventory: Codable, Hashable, Sendable {
     public var unmountedDatabases: [String: [String]]?
     /// Of ``DataQuery/written``. Devices with version 0.4 leave it out.
     public var writers: [OtherWriter]?
+    /// Of the disk with Docker's data. Devices with version 0.4 leave it out.
+    public var freeBytes: Int64?
     /// For one ``DataRequest`` to this device.
     public var ticket: String
 

@@ -161,7 +161,7 @@ extension SiteFormat.Feature {
     public static let projectSources = Self(since: 6)
     /// ``Placement/showsClients``.
     public static let clientAddresses = Self(since: 6)
-    /// The ``ProjectTree``, and ``AppFile/isMounted``.
+    /// The ``ProjectTree``, and ``AppFile/isPacked``.
     public static let projectPaths = Self(since: 6)
     /// Apps without the label `poise.protect` get a standby, and a move confirms no write before its arrival.
     public static let defaultProtection = Self(since: 6)

@@ -2,10 +2,11 @@ import Contracts
 import Glibc
 import Identity
 
-/// A small file, or a folder with all that is in it, as part of an app's version: see ``AppFile/isMounted``.
+/// A small file, or a folder with all that is in it, as part of an app's version: see ``AppFile/isPacked``.
 public struct FilePack: ByteCodable, Hashable {
     public struct Entry: ByteCodable, Hashable {
         public var path: TreePath
+        /// The kind `other` stands for a file that the user has deleted, and that an app's own copy may still have.
         public var state: FileState
         /// Of a link, its target.
         public var content: [UInt8]
@@ -90,6 +91,7 @@ public struct FilePack: ByteCodable, Hashable {
     ///
     /// - Parameter adjust: changes the owner that a file gets.
     public func write(to tree: SyncedTree, adjust: (FileState) -> FileState = { $0 }) throws {
+        let entries = entries.filter { $0.state.kind != .other }
         for entry in entries where try tree.status(at: entry.path) == nil {
             let place = try tree.place(entry.path)
             switch entry.state.kind {
@@ -105,9 +107,10 @@ public struct FilePack: ByteCodable, Hashable {
 }
 
 extension AppFile {
-    public init(mounting pack: FilePack, at path: String) {
+    public init(packing pack: FilePack, at path: String, isChangeable: Bool = false) {
         self.init(
-            path: path, content: pack.encoded, isFolder: pack.entries.first?.state.kind == .folder, isMounted: true)
+            path: path, content: pack.encoded, isFolder: pack.entries.first?.state.kind == .folder,
+            isChangeable: isChangeable, isPacked: true)
     }
 
     /// The same content, owner and mode as a file that is mounted.
@@ -116,9 +119,9 @@ extension AppFile {
     public func mounted(time: Int64 = 0) -> AppFile {
         let state = FileState(
             .file, mode: UInt32(mode), owner: owner, group: group, size: Int64(content.bytes.count), time: time)
-        return AppFile(mounting: FilePack([FilePack.Entry(.root, state, content.bytes)]), at: path)
+        return AppFile(packing: FilePack([FilePack.Entry(.root, state, content.bytes)]), at: path)
     }
 
-    /// Of a mounted file that is not encrypted: see ``FilePack/digest``.
+    /// Of a pack that is not encrypted: see ``FilePack/digest``.
     public var packDigest: ArraySlice<UInt8> { content.bytes.prefix(Digest.count) }
 }

@@ -15,7 +15,7 @@ extension ContainerOperations {
     /// files to ``inheritSingleFiles(of:in:fromStandby:)``.
     func writeFiles(of placed: PlacedApp, into id: String, _ incarnation: UInt64) async throws {
         let app = placed.specification
-        let files = try await filesOutsideFolders(of: app, in: id).filter { $0.isMounted != true }
+        let files = try await filesOutsideFolders(of: app, in: id).filter { $0.isPacked != true }
         guard !files.isEmpty else { return }
         let hasChangeable = files.contains(where: \.isChangeable)
         let used = hasChangeable ? try await usedVolumes(of: id, createdBy: placed.running ? nil : incarnation) : [:]

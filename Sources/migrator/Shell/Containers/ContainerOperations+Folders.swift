@@ -4,7 +4,7 @@ import MigratorCore
 import MigratorStorage
 import Runtime
 
-/// An app's ``ShippedFolder``s. Only a start without a move or a standby ships files into their volumes.
+/// An app's ``ShippedFolder``s. Only a start or restart without a move or a standby ships files into their volumes.
 extension ContainerOperations {
     /// Creates and marks the volumes that no app has used. Once a container exists, they can't be told from others.
     func markNewVolumes(of placed: PlacedApp) async throws {
@@ -27,22 +27,26 @@ extension ContainerOperations {
         }
     }
 
-    /// - Parameter id: the app's new container, which has not run yet.
+    /// - Parameter id: the app's container, which doesn't run.
     func shipFolders(of placed: PlacedApp, for id: String) async throws {
         let app = placed.specification
         guard let fingerprint = app.foldersFingerprint else { return }
         let earlier = try await lastContainer(of: app.name, besides: id)?.Labels[ContainerNames.foldersLabel]
-        let isEdited = placed.replaces != nil && earlier != nil && earlier != fingerprint
+        // A version from before format 6 has no pack, which the record would know.
+        let hasOtherFiles = placed.replaces != nil && earlier != nil && earlier != fingerprint
         let userNamespace = try await docker.info().userNamespace
         for folder in app.shippedFolders {
             guard let found = try await data.volume(folder.volume), found.isPlain else { continue }
             let volume = ShippedVolume(root: found.Mountpoint, userNamespace: userNamespace)
-            guard try await runBlocking({ try isEdited || volume.needsFiles() }) else { continue }
-            let files = try await files(of: folder, app)
+            let record = try await runBlocking { try volume.record() }
+            let digest = folder.entries.first { $0.isPacked == true }.map { Hex.encode($0.packDigest.prefix(8)) }
+            let isEdited = digest.map { record?.packs?[app.name] != $0 } ?? hasOtherFiles
+            guard isEdited || record?.isEmpty != false else { continue }
+            let pack = try await pack(of: folder, app)
             let conflicts = try await runBlocking { [restoredFiles] in
                 do {
-                    return try volume.ship(files, isEdited: isEdited) { place, path in
-                        try restoredFiles.setAside(place, of: folder.target + path, in: app.name)
+                    return try volume.ship(pack, isEdited: isEdited, note: digest.map { [app.name: $0] } ?? [:]) {
+                        try restoredFiles.setAside($0, of: "\(folder.target)\($1)", in: app.name)
                     }
                 } catch {
                     throw Problem(409, "refused", "its files can't be shipped into \(folder.target): \(error)")
@@ -51,15 +55,38 @@ extension ContainerOperations {
             guard let path = conflicts.first else { continue }
             try data.notify(
                 about: app.name,
-                "\(app.name) has got your \(folder.target + path), though it had changed that. Its own is kept in "
+                "\(app.name) has got your \(folder.target)\(path), though it had changed that. Its own is kept in "
                     + "\(data.dockerRoot)/poise-replaced-files/\(app.name)")
         }
     }
 
-    private func files(of folder: ShippedFolder, _ app: AppSpecification) async throws -> [String: AppFile] {
+    private func pack(of folder: ShippedFolder, _ app: AppSpecification) async throws -> FilePack {
         var archives: [Digest: [UInt8]] = [:]
         try await readArchives(folder.entries.compactMap(\.archive), of: app) { archives[$0] = $1 }
-        return try folder.files(from: archives)
+        return try folder.pack(from: archives)
+    }
+}
+
+extension ShippedFolder {
+    /// Its files, without those that another mount hides.
+    func pack(from archives: [Digest: [UInt8]]) throws -> FilePack {
+        let damage = Problem(409, "refused", "the files of \(target) are damaged: submit the app again")
+        let unpacked = try entries.flatMap { file -> [FilePack.Entry] in
+            guard let bytes = file.archive.map({ archives[$0] }) ?? file.content.bytes else { throw damage }
+            if file.isPacked == true { return try FilePack(encoded: bytes).entries }
+            guard let files = file.archive == nil ? [file] : FileArchive.files(of: bytes) else { throw damage }
+            return files.compactMap(entry)
+        }
+        return FilePack(unpacked.filter { $0.path == .root || contains("\(target)\($0.path)") })
+    }
+
+    /// For a version from before format 6, which has each file alone.
+    private func entry(of file: AppFile) -> FilePack.Entry? {
+        let state = FileState(
+            file.isFolder ? .folder : .file, mode: UInt32(file.mode), owner: file.owner, group: file.group,
+            time: ShippedTime.now.nanoseconds)
+        let inner = String(decoding: file.path.utf8.dropFirst(target.utf8.count), as: UTF8.self)
+        return TreePath(below: inner).map { FilePack.Entry($0, state, file.content.bytes) }
     }
 }
 

@@ -187,23 +187,30 @@ struct ContainerOperations: Sendable {
         return found
     }
 
-    /// Restarts a container as the cluster has ordered, with the mounted files that its app has by now.
+    /// Restarts a container as the cluster has ordered, with the packs that its app has by now.
     func restart(_ container: AppContainer, in placement: Placement) async throws -> OperationOutcome {
         let id = AppIncarnation(app: container.app, incarnation: container.incarnation)
+        let timeout = placement.stopTimeouts?[container.app]
         if let placed = placement.apps.first(where: { $0.specification.name == id.app }),
-            placed.incarnation == id.incarnation, !placed.specification.mountedFiles.isEmpty
+            placed.incarnation == id.incarnation, placed.specification.files.contains(where: { $0.isPacked == true })
         {
-            _ = try await MountedFiles(containers: self).mounts(
-                of: try await secrets.decrypt(placed).specification, for: id)
+            let plain = try await secrets.decrypt(placed)
+            _ = try await MountedFiles(containers: self).mounts(of: plain.specification, for: id)
+            return try await restart(container, timeout: timeout) {
+                try await shipFolders(of: plain, for: container.id)
+            }
         }
-        return try await restart(container, timeout: placement.stopTimeouts?[container.app])
+        return try await restart(container, timeout: timeout)
     }
 
     /// Starts a container that has exited, or stops one that runs and starts it anew.
-    func restart(_ container: AppContainer, timeout: UInt16? = nil) async throws -> OperationOutcome {
+    func restart(_ container: AppContainer, timeout: UInt16? = nil, whileStopped: () async throws -> Void = {})
+        async throws -> OperationOutcome
+    {
         try await data.checkSoleWriter(container)
         if container.state == .running { try await docker.stop(container.id, timeout: timeout) }
         try await data.checkFolders(of: container.app)
+        try await whileStopped()
         if !container.isOnTrial { try await regainSingleFiles(in: container) }
         try await siteNetwork.awaitRestrictions(of: container.app)
         try await runtime.startAnew(container.id)

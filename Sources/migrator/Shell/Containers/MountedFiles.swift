@@ -106,5 +106,5 @@ struct MountedFiles: Sendable {
 
 extension AppSpecification {
     /// See ``MountedFiles``. The others are copied into its container or its volumes.
-    var mountedFiles: [AppFile] { files.filter { $0.isMounted == true } }
+    var mountedFiles: [AppFile] { files.filter { $0.isPacked == true && !$0.isChangeable } }
 }

@@ -61,7 +61,7 @@ extension SiteState {
         guard let old = apps[entry.specification.name] else { return }
         apps[old.name]?.next = nil
         if isJob(entry.specification), old.hasEnded, old.specification == entry.specification { return }
-        if old.keptOn != nil, old.specification.withMountedFiles(of: entry.specification) == entry.specification {
+        if old.keptOn != nil, old.specification.withPacks(of: entry.specification) == entry.specification {
             if old.specification != entry.specification { apps[old.name]?.adopt(entry.specification) }
             startAgain(old.name)
             apps[old.name]?.preferredNode = entry.preferredNode

@@ -1,6 +1,7 @@
 import Contracts
 import Glibc
 import Identity
+import Runtime
 import TestSupport
 import Testing
 
@@ -41,7 +42,8 @@ import Testing
         var app = AppSpecification(name: "app", image: "image")
         app.volumes = ["/data", "/data/cache"].map { VolumeMount(kind: .volume, source: "v\($0.count)", target: $0) }
         app.files = [AppFile(path: "/data", isFolder: true, isChangeable: true, archive: digest)]
-        let shipped = try app.shippedFolders.map { try $0.files(from: [digest: archive.bytes]) }
-        #expect(shipped == [["": files[0], long: files[2], long + "/file": files[3]]])
+        let shipped = try app.shippedFolders.flatMap { try $0.pack(from: [digest: archive.bytes]).entries }
+        #expect(shipped.map(\.path.description) == ["/", long, long + "/file"])
+        #expect(shipped.map(\.state.owner) == [12, 0, 0] && shipped.last?.content == files[3].content.bytes)
     }
 }

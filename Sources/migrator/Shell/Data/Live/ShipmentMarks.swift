@@ -60,7 +60,7 @@ final class ShipmentMarks {
         if path != .root, let found = mark(ofFolder: path.parent).shipped[key] { return found }
         if let found = Self.read(try? tree.place(path)).shipped[key] { return found }
         for folder in path.ancestors {
-            guard let text = record(in: folder)?["\(path.relative(to: folder) ?? path)"] else { continue }
+            guard let text = record(in: folder)?[path.relative(to: folder) ?? path] else { continue }
             return text == ShippedFolder.folderFingerprint ? FileState.folderFingerprint : UInt64(text, radix: 16) ?? 0
         }
         return 0

@@ -20,11 +20,10 @@ struct ShippedVolume: Sendable {
         case empty
     }
 
-    static let recordPath = "/\(SyncedTree.earlierRecordName)"
+    static let recordPath = "\(recordPlace)"
+    private static let recordPlace = TreePath.root.appending(Array(SyncedTree.earlierRecordName.utf8))
     /// Apps don't see the first. Only the second can be set from inside a user namespace.
     private static let markNames = ["trusted.poise.shipped", "user.poise.shipped"]
-    /// Bytes. No larger file is ever shipped.
-    private static let fileLimit = 64 << 20
     /// Apps that share a volume start at the same time.
     private static let shipping = Mutex(())
 
@@ -51,102 +50,98 @@ struct ShippedVolume: Sendable {
         } else {
             for name in Self.markNames { lremovexattr(root, name) }
         }
-        try place("").folder.writeToDisk()
+        try place(.root).folder.writeToDisk()
     }
 
     /// For a volume that no app has used, before Docker copies the image's files into it.
     func markIfEmpty(_ mark: Mark) throws {
         try Self.shipping.withLock { _ in
-            if self.mark != .new, try place("").content().isEmpty { try set(mark) }
+            if self.mark != .new, try place(.root).content().isEmpty { try set(mark) }
         }
     }
 
     /// Nil if an earlier version of Poise has filled the volume, or the app has removed or damaged the record.
     func record() throws -> ShipmentRecord? {
-        let place = try place(Self.recordPath)
+        let place = try place(Self.recordPlace)
         guard let status = try place.status() else { return mark == nil ? nil : ShipmentRecord() }
         guard status.kind == S_IFREG else { return nil }
         return try? JSON.decode(ShipmentRecord.self, from: try read(place))
     }
 
-    private func inferredRecord(_ wanted: [String: String]) throws -> ShipmentRecord {
-        try ShipmentRecord(inferredFrom: wanted, stored: stored, isUntouched: isUntouched)
-    }
-
     // MARK: Reading
 
-    private func place(_ path: String) throws -> FileTree.Place {
-        var writer = ByteWriter()
-        writer.byteString(Array(path.utf8.split(separator: UInt8(ascii: "/")).joined(separator: "/".utf8)))
-        // Decoding rejects a path that leads outside.
-        return try FileTree(root).place(try TreePath(encoded: writer.bytes))
-    }
+    private func place(_ path: TreePath) throws -> FileTree.Place { try FileTree(root).place(path) }
 
-    /// Of a file that is too large, only the first page.
+    /// Of a file that is too large to have been shipped, only the first page.
     private func read(_ place: FileTree.Place) throws -> [UInt8] {
-        try place.read(limit: try place.status()?.st_size ?? 0 <= Self.fileLimit ? Self.fileLimit : Int(getpagesize()))
+        let isWhole = try place.status()?.st_size ?? 0 <= FilePack.byteLimit
+        return try place.read(limit: isWhole ? FilePack.byteLimit : Int(getpagesize()))
     }
 
-    private func stored(_ path: String) throws -> StoredFile {
+    private func stored(_ path: TreePath) throws -> StoredFile {
         do {
             let place = try place(path)
-            guard let status = try place.status() else { return .missing }
-            guard status.kind == S_IFREG else { return status.kind == S_IFDIR ? .folder : .other }
-            let content = try read(place)
-            let isWhole = status.st_size <= Self.fileLimit
-            return .file(
-                fingerprint: isWhole ? AppFile(path: path, content: content).fingerprint : "large",
-                isSQLite: content.starts(with: "SQLite format 3\0".utf8))
+            guard let state = try place.status().map(FileState.init) else { return .missing }
+            switch state.kind {
+            case .folder: return .folder
+            case .other: return .other
+            case .link: return .link(fingerprint: FilePack.Entry(path, state, try place.linkTarget()).fingerprint)
+            case .file:
+                let file = FilePack.Entry(path, state, try read(place))
+                return .file(
+                    fingerprint: state.size <= FilePack.byteLimit ? file.fingerprint : "large",
+                    isSQLite: file.content.starts(with: "SQLite format 3\0".utf8))
+            }
         } catch let error as FileError where error.isOfChangedTree {
             return error.code == ENOENT ? .missing : .other
         }
     }
 
-    private func isUntouched(_ path: String) throws -> Bool {
+    private func isUntouched(_ path: TreePath) throws -> Bool {
         do {
             if let status = try place(path).status() { return status.isAsShipped }
         } catch let error as FileError where error.isOfChangedTree {}
-        return try !path.isEmpty && isUntouched(Self.parent(path))
+        return try path != .root && isUntouched(path.parent)
     }
-
-    private static func parent(_ path: String) -> String {
-        String(decoding: path.utf8[..<(path.utf8.lastIndex(of: UInt8(ascii: "/")) ?? path.startIndex)], as: UTF8.self)
-    }
-
-    /// The user's folder has a record, too, if it was copied out of a volume.
-    private static func isShipped(_ path: String) -> Bool { !path.isEmpty && path != recordPath }
 
     // MARK: Shipping
-
-    /// Whether a start without changed files must call ``ship(_:isEdited:keep:)``.
-    func needsFiles() throws -> Bool { try record()?.isEmpty != false }
 
     /// Takes the folder over, or ships what the user has changed. It can be repeated, wherever it was interrupted.
     ///
     /// - Parameters:
-    ///   - isEdited: whether this is an update to other files.
-    ///   - keep: gets each file, with its path, before it is replaced.
+    ///   - isEdited: whether the app has had other files so far.
+    ///   - note: is added to ``ShipmentRecord/packs``.
+    ///   - keep: gets each file before it is replaced or removed.
     /// - Returns: what it has replaced, though the app had changed that.
-    func ship(_ files: [String: AppFile], isEdited: Bool, keep: (FileTree.Place, String) throws -> Void) throws
-        -> [String]
-    {
+    func ship(
+        _ pack: FilePack, isEdited: Bool, note: [String: String] = [:],
+        keep: (FileTree.Place, TreePath) throws -> Void
+    ) throws -> [TreePath] {
         try Self.shipping.withLock { _ in
-            let wanted = files.filter { Self.isShipped($0.key) }.mapValues(\.fingerprint)
+            // The user's folder has a record, too, if it was copied out of a volume.
+            let inner = pack.entries.filter { $0.path != .root && $0.path != Self.recordPlace }
+            let wanted = Dictionary(inner.filter { $0.state.kind != .other }.map { ($0.path, $0.fingerprint) }) { $1 }
             let known = try record()
             let isNew = known?.isEmpty == true && mark == .new
-            if isNew, let folder = files[""] { try setAttributes(of: folder, try place("").folder) }
-            guard !wanted.isEmpty else {
+            if isNew, let top = pack.entries.first, top.path == .root {
+                try SyncedTree(root).place(.root).set(onDevice(top.state))
+            }
+            guard !wanted.isEmpty || known?.isEmpty == false else {
                 if isNew { try set(.empty) }
                 return []
             }
-            let last = try known ?? inferredRecord(wanted)
+            let last = try known ?? ShipmentRecord(inferredFrom: wanted, stored: stored, isUntouched: isUntouched)
             // A shipment changes the times that it was inferred from.
             if known == nil { try store(last) }
-            let shipment = try Shipment(of: wanted, after: last, stored: stored)
-            guard isNew || shipment.hasChanges && (isEdited || last.isEmpty && shipment.conflicts.isEmpty) else {
+            let deleted = inner.filter { $0.state.kind == .other }.map(\.path)
+            let shipment = try Shipment(of: wanted, deleting: deleted, after: last, stored: stored)
+            guard isNew || isEdited || shipment.hasChanges && last.isEmpty && shipment.conflicts.isEmpty else {
                 return []
             }
-            try apply(shipment, files, isNew: isNew, keep: keep)
+            try apply(shipment, pack, keep: keep)
+            var record = shipment.record
+            record.packs = note.merging(last.packs ?? [:]) { new, _ in new }
+            try store(record)
             return isNew ? [] : shipment.conflicts
         }
     }
@@ -154,74 +149,51 @@ struct ShippedVolume: Sendable {
     /// Beside the volume's folder: on its file system, and out of the app's sight.
     private var drafts: String { DataFolders.parent(root) + "/poise-drafts" }
 
-    private func apply(
-        _ shipment: Shipment, _ files: [String: AppFile], isNew: Bool, keep: (FileTree.Place, String) throws -> Void
-    ) throws {
-        var paths = shipment.writes
-        for path in shipment.writes {
-            var folder = Self.parent(path)
-            while try stored(folder) == .missing, paths.insert(folder).inserted { folder = Self.parent(folder) }
+    private func onDevice(_ state: FileState) -> FileState { userNamespace?.onDevice(state) ?? state }
+
+    private func apply(_ shipment: Shipment, _ pack: FilePack, keep: (FileTree.Place, TreePath) throws -> Void) throws {
+        let above = Set(shipment.writes.flatMap(\.ancestors) + [.root])
+        let writes = try shipment.writes.union(above.filter { try stored($0) == .missing })
+        var entries = Dictionary(above.map { ($0, FilePack.Entry($0, FileState(.folder, mode: 0o755))) }) { $1 }
+        for entry in pack.entries where entries[entry.path] != nil || writes.contains(entry.path) {
+            entries[entry.path] = entry
         }
-        // Folders come before what is in them.
-        let writes = paths.sorted { $0.utf8.lexicographicallyPrecedes($1.utf8) }
         try Folder.remove(drafts)
-        try Folder.make(drafts)
         defer { try? Folder.remove(drafts) }
-        for (index, path) in writes.enumerated() {
-            let file = files[path] ?? AppFile(path: path, isFolder: true, mode: 0o755)
-            let draft = try draft(file, at: "\(drafts)/\(index)")
-            if isNew {
-                try draft.check("set the time of", futimens(draft.descriptor, [ShippedTime.now, ShippedTime.now]))
-            }
-        }
-        for path in writes + shipment.removals.sorted() {
+        try FilePack(Array(entries.values)).write(to: try SyncedTree(drafts), adjust: onDevice)
+        for path in writes.union(shipment.removals).sorted() {
             if case .file = try stored(path) { try keep(try place(path), path) }
         }
         try PacedWriter.flush(tree: drafts)
-        for path in shipment.removals { try place(path).remove() }
-        for (index, path) in writes.enumerated() { try move("\(drafts)/\(index)", to: path) }
-        try syncFolders(of: writes + shipment.removals)
-        try store(shipment.record)
+        let steps =
+            writes.map { FolderStep(.write, $0, nil, expected: nil) }
+            + shipment.removals.map { FolderStep(.remove, $0, nil, expected: nil) }
+        let (volume, source) = (try SyncedTree(root), try SyncedTree(drafts))
+        try TreeMerge(into: volume, from: source) { source }.perform(steps)
+        for folder in try shipment.emptied.map(place) { unlinkat(folder.folder.descriptor, folder.name, AT_REMOVEDIR) }
+        try SyncedTree(root).writeToDisk(foldersOf: shipment.emptied)
     }
 
     private func store(_ record: ShipmentRecord) throws {
-        let folder = try place("").folder.status()
-        let path = drafts + ".record"
-        unlink(path)
-        let file = try draft(AppFile(path: Self.recordPath, content: try JSON.encode(record)), at: path)
+        let (folder, draft) = (try place(.root).folder, drafts + ".record")
+        unlink(draft)
+        let file = try OpenFile(open(draft, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o644), draft)
+        try file.write(try JSON.encode(record), at: 0)
         // An app may change the modes of all files in its folder.
-        try file.check("set the owner of", fchown(file.descriptor, folder.st_uid, folder.st_gid))
+        let owner = try folder.status()
+        try file.check("set the owner of", fchown(file.descriptor, owner.st_uid, owner.st_gid))
         try file.writeToDisk()
-        try move(path, to: Self.recordPath)
-        try place("").folder.writeToDisk()
+        try file.check("rename", renameat(AT_FDCWD, draft, folder.descriptor, SyncedTree.earlierRecordName))
+        try folder.writeToDisk()
         try set(nil)
     }
+}
 
-    private func draft(_ file: AppFile, at path: String) throws -> OpenFile {
-        if file.isFolder, mkdir(path, 0o700) != 0 { throw FileError("make", path) }
-        let flags = file.isFolder ? O_RDONLY : O_WRONLY | O_CREAT | O_EXCL
-        let draft = try OpenFile(open(path, flags | O_CLOEXEC, 0o600), file.path)
-        try draft.write(file.content.bytes, at: 0)
-        try setAttributes(of: file, draft)
-        return draft
-    }
-
-    private func setAttributes(of file: AppFile, _ opened: OpenFile) throws {
-        let (owner, group) = userNamespace?.onDevice(owner: file.owner, group: file.group) ?? (file.owner, file.group)
-        try opened.check("set the owner of", fchown(opened.descriptor, owner, group))
-        try opened.check("set the mode of", fchmod(opened.descriptor, mode_t(file.mode)))
-    }
-
-    private func move(_ draft: String, to path: String) throws {
-        let place = try place(path)
-        try place.check("write", renameat(AT_FDCWD, draft, place.folder.descriptor, place.name))
-    }
-
-    private func syncFolders(of paths: [String]) throws {
-        let writer = PacedWriter()
-        for folder in Set(paths.map(Self.parent)) where try stored(folder) == .folder {
-            try writer.include(try place(folder).open(O_RDONLY))
-        }
-        try writer.flush()
+extension FilePack.Entry {
+    /// As a ``ShipmentRecord`` has it.
+    fileprivate var fingerprint: String {
+        guard state.kind != .folder else { return ShippedFolder.folderFingerprint }
+        return Hex.encode(
+            Digest(of: content, domain: state.kind == .link ? "poise/link/1" : "poise/file/1").bytes[..<8])
     }
 }

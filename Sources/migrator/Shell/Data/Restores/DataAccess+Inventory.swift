@@ -9,6 +9,7 @@ extension DataAccess {
     func inventory(_ query: DataQuery) async throws -> DataInventory {
         var inventory = DataInventory(stored: [])
         guard query != DataQuery() else { return inventory }
+        inventory.freeBytes = Folder.free(data.dockerRoot)
         let deleted = try await awaitDeletions(of: query.names)
         let discarded = try await placements.current().discardedVolumes
         let owners = data.ledger.containers.flatMap { app, container in

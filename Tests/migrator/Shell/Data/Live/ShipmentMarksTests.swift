@@ -56,9 +56,9 @@ import Testing
 
     @Test func aVolumeFromBeforeFormat6TellsWhatWasShipped() throws {
         #expect(try ShipmentMarks(root).lacksHistory)
-        let file = AppFile(path: "/conf", content: Array("text".utf8), owner: getuid(), group: getgid())
-        disk.write(file.content.bytes, "data/inner/conf")
-        _ = try ShippedVolume(root: root).ship(["/inner/conf": file], isEdited: true) { _, _ in }
+        let file = FilePack.Entry(path("inner/conf"), FileState(.file), Array("text".utf8))
+        disk.write(file.content, "data/inner/conf")
+        _ = try ShippedVolume(root: root).ship(FilePack([file]), isEdited: true) { _, _ in }
         let (marks, conf) = (try ShipmentMarks(root), path("inner/conf"))
         #expect(try !marks.lacksHistory && marks.shipped(to: conf) == SyncedTree(root).state(at: conf)?.fingerprint)
     }

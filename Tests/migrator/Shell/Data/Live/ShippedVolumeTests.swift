@@ -2,6 +2,7 @@ import Contracts
 import Glibc
 import Identity
 import MigratorStorage
+import Runtime
 import TestSupport
 import Testing
 
@@ -9,6 +10,7 @@ import Testing
 
 @Suite struct ShippedVolumeTests {
     private static let database = "SQLite format 3\0"
+    private static let time = ShippedTime.now.nanoseconds - 86_400_000_000_000
     private let disk = TemporaryDirectory()
     private var volume: ShippedVolume { ShippedVolume(root: disk.file("data")) }
 
@@ -17,22 +19,22 @@ import Testing
         try volume.markIfEmpty(.new)
     }
 
-    /// - Parameter texts: by name; `/` for a folder.
-    private func files(_ texts: [String: String]) -> [String: AppFile] {
-        var files: [String: AppFile] = [:]
-        for (name, text) in texts {
-            files["/" + name] = AppFile(
-                path: name, content: text == "/" ? [] : Array(text.utf8), isFolder: text == "/", mode: 0o750,
-                owner: getuid(), group: getgid())
+    /// - Parameter texts: by name; `/` for a folder, `->TARGET` for a link, and `-` for what the user has deleted.
+    private func pack(_ texts: [String: String]) -> FilePack {
+        let entries = texts.merging(["": "/"]) { $1 }.map { name, text in
+            let kind: FileState.Kind =
+                text == "/" ? .folder : text == "-" ? .other : text.hasPrefix("->") ? .link : .file
+            let state = FileState(kind, mode: 0o750, owner: getuid(), group: getgid(), time: Self.time)
+            return FilePack.Entry(TreePath(below: name)!, state, Array(text.utf8.dropFirst(kind == .link ? 2 : 0)))
         }
-        return files
+        return FilePack(entries)
     }
 
     @discardableResult
     private func start(_ texts: [String: String], isEdited: Bool = false) throws -> [String] {
-        try volume.ship(files(texts), isEdited: isEdited) {
-            try RestoredFiles(dockerRoot: disk.path).setAside($0, of: $1, in: "app")
-        }
+        try volume.ship(pack(texts), isEdited: isEdited) {
+            try RestoredFiles(dockerRoot: disk.path).setAside($0, of: "\($1)", in: "app")
+        }.map(\.description)
     }
 
     @discardableResult
@@ -119,6 +121,25 @@ import Testing
         try up(edited)
         #expect(content("data/gone") == ["new": "1"])
         #expect(content("outside").isEmpty)
-        #expect(throws: ByteCodingError.self) { try up(["../outside/new": "1"]) }
+    }
+
+    @Test func aDeletionTakesOnlyWhatTheAppHasNotWritten() throws {
+        let names = ["private", "changed", "empty/a", "used/a", "lacking"]
+        let first = Dictionary(uniqueKeysWithValues: names.map { ($0, "1") } + [("empty", "/"), ("used", "/")])
+        try start(first.merging(["db": Self.database]) { $1 })
+        for name in ["changed", "used/own", "db-wal"] { write("app", name) }
+        try up(first.filter { $0.key != "lacking" }.mapValues { _ in "-" }.merging(["db": "-"]) { $1 })
+        #expect(Set(content().keys) == ["changed", "used", "lacking", "db", "db-wal"])
+        #expect(content("data/used") == ["own": "app"] && kept["private"] == "1")
+        try up(["private": "1"])
+        #expect(content()["private"] == "1")
+    }
+
+    @Test func linksAndTimesAreKept() throws {
+        try start(["a": "1", "b": "2", "current": "->a"])
+        symlink("b", disk.file("data/own"))
+        try up(["a": "1", "b": "2", "current": "->b", "own": "->a"])
+        #expect(content() == ["a": "1", "b": "2", "current": "2", "own": "2"])
+        #expect(try SyncedTree(volume.root).state(at: TreePath(below: "a")!)?.time == Self.time)
     }
 }
