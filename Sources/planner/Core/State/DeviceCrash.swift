@@ -28,17 +28,18 @@ extension SiteState {
 
     /// The warning that a quorum has crashed together. It needs no clock, as a device without a battery has none.
     var outageWarning: [SiteProblem] {
-        let crashes = voterIDs.compactMap { nodes[$0]?.lastCrash }.filter { time - $0.noticedAt < Self.outageTime }
+        let crashes = voterIDs.compactMap { nodes[$0]?.lastCrash }.sorted { $0.noticedAt < $1.noticedAt }
         let groups = crashes.map { first in
             crashes.filter { (0...Self.outageSpread).contains($0.noticedAt - first.noticedAt) }
         }
         guard !alertAddresses.isEmpty, let together = groups.first(where: { $0.count >= quorum.votes }),
+            let first = together.first?.noticedAt, time - first < Self.outageTime,
             let from = together.map(\.from).max(), let until = together.map(\.until).max()
         else { return [] }
         let clock = care.settings.clock
         let end = until > from ? " until \(clock.text(until))" : ""
-        return [
-            SiteProblem(.outage, "site", "from \(clock.text(from))\(end) \(clock.name.isEmpty ? "UTC" : clock.name)")
-        ]
+        let period = "from \(clock.text(from))\(end) \(clock.name.isEmpty ? "UTC" : clock.name)"
+        // Each outage has its own name, because the power often fails again soon.
+        return [SiteProblem(.outage, "site-\(first / 1_000)", period)]
     }
 }

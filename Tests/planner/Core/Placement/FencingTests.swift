@@ -107,6 +107,10 @@ import Testing
             let expected =
                 "the cluster was down from 1970-01-01 01:00:00 until 1970-01-01 02:00:00 UTC, as in a power outage"
             #expect(text == (phase == .running ? expected : nil))
+            let told = chain.state.problems.map(\.id)
+            for index in 0..<3 { chain.runs[index] = DeviceRun(id: 3) }
+            try chain.grow(reports: chain.reports())
+            #expect(chain.state.problems.contains { $0.kind == .outage && !told.contains($0.id) })
         }
     }
 }
