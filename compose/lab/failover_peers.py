@@ -114,6 +114,16 @@ class Poise(Peer):
         return self.site[app["node"]] if is_in_sync else None
 
 
+class PoiseOnCables(Poise):
+    """With the shortest silence that `poise configure` allows."""
+
+    name = "Poise 3 s"
+
+    def install(self) -> None:
+        self.seat.poise("configure", "--absent-after-ms", "3000", "--idle-interval-ms", "2000")
+        super().install()
+
+
 class PoiseWithPostgreSQL(Poise):
     app = "PostgreSQL"
 
@@ -225,4 +235,4 @@ class Patroni(Peer):
         return next((self.site[each["name"]] for each in members if each["role"] == "leader" and has_replica), None)
 
 
-PEERS = {"poise": Poise, "poise-postgresql": PoiseWithPostgreSQL, "swarm": Swarm, "nomad": Nomad, "patroni": Patroni}
+PEERS = {"poise": Poise, "poise-3s": PoiseOnCables, "poise-postgresql": PoiseWithPostgreSQL, "swarm": Swarm, "nomad": Nomad, "patroni": Patroni}

@@ -67,7 +67,7 @@ struct AgreementDriver: Sendable {
         parent = state
         draw = nil
         plan = state.nextPlan ?? Plan()
-        pace = BlockPace(after: state, plan, hasTransactions: !pool.entries.isEmpty, at: now)
+        pace = BlockPace(after: state, plan, pool, at: now)
         (startedAt, isBehind) = (nil, false)
         storedBlocks = []
         // The leader will probably build the block.
@@ -110,9 +110,14 @@ struct AgreementDriver: Sendable {
         return run { $0.start() }
     }
 
-    /// A transaction waits for the next block, or a voter does.
+    /// A voter waits for the next block.
     mutating func hurry(at now: Int64) -> [PlannerAction] {
         pace.isUrgent = true
+        return scheduleStart(at: now)
+    }
+
+    mutating func transactionArrived(in pool: TransactionPool, at now: Int64) -> [PlannerAction] {
+        if let parent { pace.noteTransactions(in: pool, after: parent) }
         return scheduleStart(at: now)
     }
 
@@ -122,9 +127,9 @@ struct AgreementDriver: Sendable {
     }
 
     mutating func reportArrived(_ pooled: TransactionPool.PooledReport, at now: Int64) -> [PlannerAction] {
-        guard hasNews(pooled) else { return [] }
-        pace.noteNews(isLeader: leader == here, at: now)
-        return scheduleStart(at: now)
+        let (wasAwaited, isNews) = (pace.noteReport(of: pooled.message.sender), hasNews(pooled))
+        if isNews { pace.noteNews(isLeader: leader == here, at: now) }
+        return wasAwaited || isNews ? scheduleStart(at: now) : []
     }
 
     /// Every second: finds out whether the time alone has brought a site at rest something to decide.

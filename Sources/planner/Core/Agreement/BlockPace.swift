@@ -8,6 +8,8 @@ import Contracts
 struct BlockPace: Sendable {
     /// Milliseconds after a commit at which a proposal, or an app that waits, starts the next height at the latest.
     private static let longestHaste: Int64 = 500
+    /// Milliseconds after a commit at which it starts if clients wait for nothing but this block.
+    private static let shortestPause: Int64 = 50
     /// Milliseconds for which the other voters leave news to the leader.
     private static let leadersTime: Int64 = 2_000
 
@@ -22,6 +24,10 @@ struct BlockPace: Sendable {
     private(set) var openedAt: Int64 = 0
     /// Whether an app waits for its node, or for that node's lease.
     private var isAwaited = false
+    /// The nodes of such apps that have not reported since. The block gives a lease only with a report.
+    private var unreported: Set<NodeID> = []
+    /// Whether the block lets the packets of an app pass that has arrived on another device.
+    private var endsPause = false
     private var timeUntilAbsence: Int64?
     /// When a site at rest has a reason for a block.
     private var newsAt: Int64?
@@ -31,21 +37,32 @@ struct BlockPace: Sendable {
 
     init() {}
 
-    init(after state: SiteState, _ plan: Plan, hasTransactions: Bool, at now: Int64) {
+    init(after state: SiteState, _ plan: Plan, _ pool: TransactionPool, at now: Int64) {
         (parameters, openedAt, reviewedAt) = (state.parameters, now, now)
         // A device gets its lease from blocks, and some apps are paused without one.
         let needsLease = state.apps.values.contains { $0.phase.isPlaced && $0.specification.isolated == .freeze }
-        isUrgent = needsLease || hasTransactions || !plan.isEmpty
-        isAwaited = !plan.assignments.isEmpty || state.hasBegunWithoutLease
+        isUrgent = needsLease || !plan.isEmpty
+        unreported = Set(plan.assignments.map(\.node) + state.nodesThatHaveBegunWithoutLease)
+        isAwaited = !unreported.isEmpty
         timeUntilAbsence = state.timeUntilAbsence
         // `SiteState.isAtRest` can't ask for the format: the times of stored blocks are checked with it.
         isAtRest = state.isAtRest && !state.awaitsFormat
         reviewInterval = 500 + 5 * Int64(state.members.count + state.apps.count)
+        if !pool.entries.isEmpty { noteTransactions(in: pool, after: state) }
     }
+
+    mutating func noteTransactions(in pool: TransactionPool, after state: SiteState) {
+        isUrgent = true
+        endsPause = pool.entries.contains { state.confirmsArrival($0.transaction, from: $0.message.sender) }
+    }
+
+    /// - Returns: whether the block has waited for it.
+    mutating func noteReport(of node: NodeID) -> Bool { unreported.remove(node) != nil }
 
     /// Monotonic milliseconds.
     var start: Int64 {
         let haste = min(parameters.blockInterval / 2, Self.longestHaste)
+        if endsPause || isAwaited && unreported.isEmpty { return openedAt + min(haste, Self.shortestPause) }
         if hasProposal || isAwaited { return openedAt + haste }
         var interval = isUrgent ? parameters.blockInterval : parameters.idleInterval
         if isAtRest, !isUrgent, let quiet = parameters.quietInterval {
@@ -69,12 +86,19 @@ struct BlockPace: Sendable {
 }
 
 extension SiteState {
-    /// Whether the last block of a quiet site has begun a start or a move on a node that gets its lease only with the next one.
-    fileprivate var hasBegunWithoutLease: Bool {
-        parameters.isQuiet
-            && apps.values.contains { app in
-                app.since == time && (app.phase == .placed || app.phase == .moving)
-                    && app.node.flatMap { nodes[$0] }?.reportedAt != time
-            }
+    /// Where the last block of a quiet site has begun a start or a move, though the lease comes only with the next one.
+    fileprivate var nodesThatHaveBegunWithoutLease: [NodeID] {
+        guard parameters.isQuiet else { return [] }
+        return apps.values.filter { $0.since == time && ($0.phase == .placed || $0.phase == .moving) }
+            .compactMap(\.node).filter { nodes[$0]?.reportedAt != time }
+    }
+
+    /// Whether it is the receipt that ends a move or a takeover.
+    fileprivate func confirmsArrival(_ transaction: Transaction, from sender: NodeID) -> Bool {
+        guard case .receipt(let receipt) = transaction, receipt.outcome == .running, let app = apps[receipt.app] else {
+            return false
+        }
+        if let move = app.move { return move.to == sender && move.incarnation == receipt.incarnation }
+        return app.isTakingOver && app.isCurrent(on: sender, as: receipt.incarnation)
     }
 }
