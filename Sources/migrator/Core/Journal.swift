@@ -1,6 +1,6 @@
 import Contracts
 
-/// What the migrator must still know after a crash. It is durable before anything that depends on it is done.
+/// What the migrator must still know after a crash. It is stored before anything that depends on it is done.
 public struct Journal: Codable, Hashable, Sendable {
     public static let historyLimit = 200
 

@@ -3,7 +3,8 @@ import Machine
 
 /// What the shell does for the core, in the order given. Data to persist is durable before the next effect starts.
 public enum MigratorEffect: Sendable {
-    case persist(Journal)
+    /// The journal outlasts migrator, and `lasting` a power cut. That is nil if the disk has it already.
+    case persist(Journal, lasting: Journal?)
     /// Runs beside the event loop and ends with ``MigratorEvent/Kind/operationFinished(_:_:_:)``.
     case perform(OperationID, MigratorOperation)
     /// As ``perform(_:_:)``: the same step for each app of a group that moves, in one operation. It succeeds for all or for none.

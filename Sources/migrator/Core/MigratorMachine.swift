@@ -38,8 +38,9 @@ public struct MigratorMachine: StateMachine {
     var pauses: Pauses
     /// Oldest first.
     var snapshots: [SnapshotSteps] = []
-    /// The journal as it is on the disk.
+    /// The journal as the next migrator would find it, and as it is on the disk if this one has written it.
     private var stored: Journal
+    private var lasting: Journal?
 
     private(set) var now: Int64 = 0
     private(set) var wallTime: Int64 = 0
@@ -56,7 +57,7 @@ public struct MigratorMachine: StateMachine {
         now = event.now
         wallTime = event.wallTime
         effects = []
-        let before = (journal: journal, progress: progress, mentions: mentions)
+        let before = (journal: journal, progress: progress, mentions: mentions, groups: synchronous.groups)
         handle(event.kind)
         if journal.isUnfenced == true, lease.isValid(at: now) { setUnfenced(false) }
         rebuildJournal()
@@ -67,18 +68,21 @@ public struct MigratorMachine: StateMachine {
         }
         reportStandbys()
         let isRouteOver = formerRoutes.wakeTime.map { $0 <= now } == true
-        let hasChanged = (journal, progress, mentions) != before || silenced != addressesOfReplacedApps
+        let hasChanged =
+            (journal, progress, mentions) != (before.journal, before.progress, before.mentions)
+            || silenced != addressesOfReplacedApps
         let networkChange = hasChanged || network == nil || isRouteOver ? configureNetwork() : nil
         if let listing = containers.startListing(now) { effects.append(.listContainers(listing)) }
         setTimer()
-        // The journal is durable before anything that depends on it is done.
+        // The journal is stored before anything that depends on it is done.
         if journal != stored, !mayPersistLater {
-            stored = journal
-            effects.insert(.persist(journal), at: 0)
+            let new = journal.lasting
+            effects.insert(.persist(journal, lasting: new == lasting ? nil : new), at: 0)
+            (stored, lasting) = (journal, new)
         }
-        // Nothing depends on the routes, and the packets of an app that moves wait for them.
-        if let networkChange { effects.insert(networkChange, at: 0) }
-        return effects
+        // Routes and held packets follow from the placement alone, and the clients of an app that moves wait for them.
+        let replication: [MigratorEffect] = synchronous.groups == before.groups ? [] : [.replicate(synchronous.groups)]
+        return (networkChange.map { [$0] } ?? []) + replication + effects
     }
 
     /// Paused apps don't wait for the disk only because a placement has arrived that nothing is done about.
@@ -151,7 +155,7 @@ public struct MigratorMachine: StateMachine {
         placedApps = Dictionary(new.apps.map { ($0.specification.name, $0) }, uniquingKeysWith: { first, _ in first })
         receipts.prune(new)
         copies.update(new, now)
-        if synchronous.update(new, now) { effects.append(.replicate(synchronous.groups)) }
+        synchronous.update(new, now)
     }
 
     /// Of the apps that have failed over, and may still run here. The chain may hold their successors no longer, but
@@ -348,11 +352,17 @@ extension MigratorMachine {
             perform(.remove(app: app, containers: expired, gracefully: false, volumes: false))
         } else if let volumes = journal.expiredVolumes(app) {
             perform(.removeReplacedVolumes(volumes))
-        } else if !journal.handoffApps.contains(app), operations.copyCount < StandbySchedule.limit,
-            context.placed?.move == nil, synchronous.needsSnapshots(app), let copy = copies.next(context)
+        } else if !journal.handoffApps.contains(app), mayCopy(app),
+            context.placed?.move == nil, let copy = copies.next(context)
         {
             perform(copy)
         }
+    }
+
+    /// An app whose packets wait for a snapshot doesn't queue behind the first snapshots of others.
+    private func mayCopy(_ app: String) -> Bool {
+        synchronous.needsSnapshots(app)
+            && operations.copyCount < StandbySchedule.limit * (synchronous.isBehind(app) ? 2 : 1)
     }
 
     /// Keeps an app's standbys up to date during the pre-copy rounds of its move, which may take hours.
@@ -363,8 +373,8 @@ extension MigratorMachine {
             return
         }
         guard snapshots.contains(where: { $0.admitsCopies && $0.request.apps.contains(app) }),
-            operations.running[app]?.isCancelled == false, operations.copyCount < StandbySchedule.limit,
-            synchronous.needsSnapshots(app), let copy = copies.next(context)
+            operations.running[app]?.isCancelled == false, mayCopy(app),
+            let copy = copies.next(context)
         else { return }
         effects.append(operations.start(besideMove: copy, now))
     }

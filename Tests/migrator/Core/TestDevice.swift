@@ -14,6 +14,7 @@ struct TestDevice: DeviceScenario {
     /// The newest step of each snapshot, until it is answered.
     var steps: [SnapshotID: SnapshotStep] = [:]
     var journalWrites = 0
+    var disk = Journal()
     var isCancelled = false
     /// Besides `here` and `there`.
     var otherNodes: [PlacedNode] = []
@@ -28,9 +29,9 @@ struct TestDevice: DeviceScenario {
             case .sendReceipt(let receipt): receipts.append(receipt)
             case .cancel: isCancelled = true
             case .snapshot(let id, let step): steps[id] = step
-            case .persist: journalWrites += 1
+            case .persist(_, let lasting?): (journalWrites, disk) = (journalWrites + 1, lasting)
             case .configureNetwork(let wanted): network = wanted
-            case .replicate, .reply, .setTimer: break
+            case .persist, .replicate, .reply, .setTimer: break
             }
         }
     }

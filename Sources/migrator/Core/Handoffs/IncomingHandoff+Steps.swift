@@ -8,6 +8,7 @@ extension IncomingHandoff: Handoff {
     /// So often the received parts may differ from the sent ones before the target refuses the move.
     private static let mismatchLimit = 3
     public static let lateRestore = "the restore was not done in time"
+    static let tornFiles = "the target restarted before the app's files were on its disk"
 
     /// Nil if the app doesn't move.
     init?(from source: NodeID, confirmationDeadline: Int64, _ context: AppContext) {
@@ -113,7 +114,7 @@ extension IncomingHandoff: Handoff {
         guard phase == .restored, !isOnDisk else { return }
         phase = .refused
         wasRestored = true
-        reason = "the target restarted before the app's files were on its disk"
+        reason = Self.tornFiles
     }
 
     /// A group is discarded in one operation, which ``next(_:others:)`` asks for: its data can go only after its last container.

@@ -164,8 +164,8 @@ final class MigratorService: Sendable {
 
     private func perform(_ effect: MigratorEffect) throws {
         switch effect {
-        case .persist(let journal):
-            try store.write(journal)
+        case .persist(let journal, let lasting):
+            try store.write(journal, lasting: lasting)
             metrics.record(journal)
             target.prune(keeping: Set(journal.incoming.map(\.id)))
             source.copies.prune(keeping: Set(journal.outgoing.map(\.id)))

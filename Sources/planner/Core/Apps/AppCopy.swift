@@ -31,8 +31,9 @@ extension SiteState {
     /// A synchronous standby can't keep up if it has fallen behind so often within so many milliseconds.
     static let lapseLimit = 3
     private static let lapseWindow: Int64 = 600_000
-    /// Milliseconds for which a default standby then only follows.
-    private static let unsteadyTime: Int64 = 900_000
+    /// A default standby then only follows for as many milliseconds as its app had run, within these bounds. Apps that
+    /// start together overload their devices only for a while.
+    private static let unsteadyTime: ClosedRange<Int64> = 60_000...900_000
 
     /// The nodes that get the copies of a running app: fewer than it wants if not enough others could run it. They stay the same as long
     /// as they can.
@@ -90,7 +91,8 @@ extension SiteState {
         guard app.standbyLapses.count == Self.lapseLimit, let first = app.standbyLapses.first,
             let last = app.standbyLapses.last
         else { return false }
-        return last - first < Self.lapseWindow && time - last < Self.unsteadyTime
+        let pause = min(max(last - app.since, Self.unsteadyTime.lowerBound), Self.unsteadyTime.upperBound)
+        return last - first < Self.lapseWindow && time - last < pause
     }
 
     private func outrunsStandby(_ app: AppRecord) -> Bool {

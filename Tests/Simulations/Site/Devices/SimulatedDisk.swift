@@ -29,6 +29,8 @@ struct SimulatedDisk {
     private var durable: (agreement: StoredAgreement?, blocks: Int)?
     /// Migrator's.
     var journal = Journal()
+    /// What a power cut leaves of it.
+    var lastingJournal = Journal()
     var standby: SimulatedStandby?
 
     mutating func store(ledger bytes: [UInt8], isDurable: Bool = true) {
@@ -52,11 +54,12 @@ struct SimulatedDisk {
         case .journal:
             journal = Journal(
                 lostWith: journal.incoming.filter { [.restoring, .restored].contains($0.phase) }.map(\.id))
+            lastingJournal = journal
         }
     }
 
     mutating func losePower() {
-        ledger = durableLedger
+        (ledger, journal) = (durableLedger, lastingJournal)
         guard let durable else { return }
         agreement = durable.agreement
         blocks.removeLast(blocks.count - durable.blocks)

@@ -107,10 +107,9 @@ final class MigratorProcess: SimulatedProcess {
         let event = MigratorEvent(now: device.now, wallTime: device.wallTime, kind)
         perform(machine?.step(event) ?? []) { effect in
             switch effect {
-            case .persist(var journal):
-                if site.mutant == .journalNotStored { (journal.outgoing, journal.incoming) = ([], []) }
-                if site.snapshotBug == .stopsNotStored { journal.stopped = nil }
-                device.disk.journal = journal
+            case .persist(let journal, let lasting):
+                device.disk.journal = withBugs(journal)
+                if let lasting { device.disk.lastingJournal = withBugs(lasting) }
             case .configureNetwork(let network): device.fence.configure(network)
             case .replicate(let groups): replicator.replace(by: groups)
             case .snapshot(let id, let step): snapshots.first { $0.id == id }?.snapshot.perform(step)
@@ -127,6 +126,13 @@ final class MigratorProcess: SimulatedProcess {
             }
         }
         if let machine { device.fence.look(at: machine) }
+    }
+
+    private func withBugs(_ journal: Journal) -> Journal {
+        var journal = journal
+        if site.mutant == .journalNotStored { (journal.outgoing, journal.incoming) = ([], []) }
+        if site.snapshotBug == .stopsNotStored { journal.stopped = nil }
+        return journal
     }
 
     private func cancel(_ operation: OperationID) {

@@ -23,4 +23,19 @@ import Testing
         try finish("request-restore b")
         #expect(device.operations == ["checkpoint a"])
     }
+
+    @Test func aPausedAppWaitsForNoDiskAndAPowerCutLeavesTheDecisionToTheChain() throws {
+        let app = Self.app("a", move: MoveOrder(to: Self.there, incarnation: 2, height: 11, deadline: 60_000))
+        var device = device([app], [Self.container("a")])
+        device.finish()
+        #expect(device.operations == ["checkpoint a"])
+        let writes = device.journalWrites
+        for _ in ["checkpoint", "ship", "request-restore"] {
+            #expect(
+                device.disk.outgoing.map(\.phase) == [.awaitingBlock] && device.disk.outgoing[0].wasRestoreRequested)
+            device.now += 100
+            device.finish()
+        }
+        #expect(device.machine.journal.outgoing[0].isRestored && device.journalWrites == writes)
+    }
 }

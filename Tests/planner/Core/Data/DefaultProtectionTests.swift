@@ -85,14 +85,16 @@ import Testing
         #expect(try chain.web.phase == .placed && chain.web.currentStandby?.node == standby)
     }
 
-    @Test func aStandbyThatKeepsFallingBehindOnlyFollowsForAWhile() throws {
+    @Test(arguments: [0, 20]) func aStandbyThatKeepsFallingBehindOnlyFollowsForAWhile(minutesRun: Int) throws {
         var chain = try site()
+        for _ in 0..<minutesRun { try chain.grow(reports: chain.reports(), after: 60_000) }
         try chain.perform(.drain(chain.id(3 - chain.index(of: chain.web.currentStandby?.node))))
         for _ in 0..<SiteState.lapseLimit {
             try chain.work(blocks: 3)
             try chain.tell(.unsynchronized, of: "web", reason: "it writes too fast")
         }
         try chain.work(blocks: 70)
+        guard minutesRun > 0 else { return #expect(try chain.web.currentStandby != nil) }
         #expect(try chain.web.defaultProtection == .following && !kinds(chain).contains(.copy))
         #expect(try chain.webStatus.lateCopies?.contains("would wait for its device") == true)
         for _ in 0..<15 { try chain.grow(reports: chain.reports(), after: 60_000) }

@@ -174,8 +174,7 @@ struct SynchronousApps: Sendable {
         }
     }
 
-    /// - Returns: whether the groups have changed.
-    mutating func update(_ placement: Placement, _ now: Int64) -> Bool {
+    mutating func update(_ placement: Placement, _ now: Int64) {
         let before = (groups: groups, sessions: sessions, releasedAt: releasedAt)
         groups = SynchronousGroup.all(in: placement)
         let held = Set(groups.flatMap(\.apps))
@@ -192,7 +191,6 @@ struct SynchronousApps: Sendable {
             let known = before.sessions[member.app]
             sessions[member.app] = known?.number == number ? known : Session(number: number)
         }
-        return groups != before.groups
     }
 
     mutating func record(_ status: RoundStatus, of app: String, session: UInt64) {
@@ -208,10 +206,10 @@ struct SynchronousApps: Sendable {
     }
 
     /// Whether the app's standby needs snapshots, because it gets no rounds.
-    func needsSnapshots(_ app: String) -> Bool {
-        guard let session = sessions[app] else { return true }
-        return session.status != nil && session.status != .acknowledged
-    }
+    func needsSnapshots(_ app: String) -> Bool { sessions[app] == nil || isBehind(app) }
+
+    /// Whether the app's packets wait for a snapshot.
+    func isBehind(_ app: String) -> Bool { ![nil, .acknowledged].contains(sessions[app]?.status) }
 
     /// - Parameter isFrozenForMove: whether it stands still anyway, so that its clients don't wait for the standby.
     mutating func receipt(_ context: AppContext, isFrozenForMove: Bool) -> Receipt? {

@@ -37,14 +37,14 @@ import Testing
         moving.apps[0].move = MoveOrder(to: node.id, incarnation: 2, height: 1, deadline: 1)
         moving.apps[0].isHeldOnArrival = true
         var apps = SynchronousApps()
-        _ = apps.update(moving, 0)
+        apps.update(moving, 0)
         #expect(apps.groups.flatMap(\.members).map(\.isUnconfirmed) == [true])
         var failed = apps
-        _ = apps.update(arrived, 1)
+        apps.update(arrived, 1)
         #expect(apps.groups.flatMap(\.members).map(\.isUnconfirmed) == [false])
-        _ = apps.update(arrived, 60_000)
+        apps.update(arrived, 60_000)
         arrived.apps[0].node = .zero
-        _ = failed.update(arrived, 1)
+        failed.update(arrived, 1)
         #expect(apps.groups.isEmpty && failed.groups.isEmpty)
     }
 
