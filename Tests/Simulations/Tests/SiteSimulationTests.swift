@@ -50,7 +50,7 @@ struct SiteSimulationTests {
     /// In seed 10 a device comes back with the ledger still running, when its successor is no longer held.
     /// In seed 144 a device is cut off just when the chain stops counting its network as slow.
     @Test func sitesWithoutLabelsLoseNoWriteAndAreHeardOnce() {
-        let outcomes = [4, 5, 6, 7, 10, 144].map {
+        let outcomes = [4, 5, 10, 26, 30, 32, 144].map {
             SimulatedSite(seed: $0, options: SimulatedSite.Options().withDefaults()).run()
         }
         #expect(outcomes.flatMap(\.violations) == [])
