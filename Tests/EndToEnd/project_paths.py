@@ -258,6 +258,8 @@ def readers_of_a_large_folder_stay_apart(site):
     up(site, "studio", {"cut": IDLE | {"volumes": ["../cinema/films:/out"]}})
     inside(site, "cut.studio", "touch", "/out/new")
     assert seen() == {"large new title 2"}
+    reader = up(site, "studio", {"cut": IDLE | {"volumes": ["../cinema/films:/out:ro"]}})
+    assert "until `poise down` has fetched" in up(site, "cinema", {"web": web}).stderr, reader
 
 
 def own_copies_stay_in_step(site):

@@ -70,8 +70,7 @@ struct FolderSync {
                 continue
             }
             compared[root.name] = found
-            let isTold = roots.contains { $0.path == root.path && $0.name != root.name && compared[$0.name] != nil }
-            if !isTold || found.plan.needsAnswer { describe(found.plan, of: root, isNew: found.listing == nil) }
+            describe(found.plan, of: root, isNew: found.listing == nil)
         }
         if compared.values.contains(where: \.plan.needsAnswer) { throw question() }
     }
@@ -150,6 +149,12 @@ struct FolderSync {
         let removed = plan.steps.filter { $0.action == .remove }.map(\.path)
         let deleted = Set(removed).subtracting(plan.doubtfulDeletions).sorted()
         let changed = Set(plan.changed + plan.conflicts).subtracting(removed).sorted()
+        if ReaderCopies.isCopy(root.name), !plan.needsAnswer, let app = root.mounts.first?.app {
+            // It may be behind by more than the user's last edits.
+            let all = (changed + deleted).sorted()
+            if !all.isEmpty { Console.show("the copy of \(app) differs in \(root.shown(all))") }
+            return
+        }
         if !changed.isEmpty { Console.show("you have changed \(root.shown(changed))") }
         if !deleted.isEmpty { Console.show("you have deleted \(root.shown(deleted))") }
         if !plan.conflicts.isEmpty { Console.show("an app has changed \(root.shown(plan.conflicts)), too") }

@@ -165,11 +165,12 @@ struct PathDeployment {
     func notes(on added: [String]) -> [String] {
         let own = paths?.mounts.filter { mount in added.contains { $0 == mount.app } && !mount.isReadOnly } ?? []
         guard !own.isEmpty else { return [] }
+        let isFetched = paths?.folder.isCopy != true && own.allSatisfy { $0.data != nil }
         return [
             "note: the cluster has its own copy of "
                 + "\(Set(own.map { Table.printable($0.path) }).sorted().joined(separator: ", ")). "
                 + "`poise up`, `restart` and `start` bring your changes there"
-                + (paths?.folder.isCopy == true ? "" : ", and `poise down` brings back what the apps have written")
+                + (isFetched ? ", and `poise down` brings back what the apps have written" : "")
         ]
     }
 }

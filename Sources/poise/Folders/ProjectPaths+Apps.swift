@@ -67,13 +67,8 @@ extension ProjectPaths {
             "\(Table.printable(folder.path)) counts as a second checkout of \(Table.printable($0)), and has the same "
                 + "data. For a project of its own, add -p with another name"
         }
-        let large = mounts.filter { mount in
-            mount.data == mount.name && present(mount)?.data.contains(mount.name) != true && !hasData(around: mount)
-                && site.devices.count > 1 && mounts.contains { $0.app != mount.app && $0.data == mount.data }
-                && !(mounts + others).contains { $0.name.overlaps(mount.name) && !$0.isReadOnly }
-        }
-        let ofSize = Set(large.map(\.path)).sorted().map {
-            "some apps that read \(Table.printable($0)) share one copy of it, and so run on one device"
+        let ofSize = sharedByReaders.sorted(by: <).map {
+            "apps that read \(Table.printable($0)) share one copy, and so one device, \($1)"
         }
         return [ofCheckout].compactMap(\.self) + ofSize + warningsOnAbsolutePaths
     }

@@ -29,6 +29,8 @@ struct ProjectPaths {
     private(set) var relocations: [Relocation] = []
     /// Of apps that are not submitted, and must now use the same data as those that are.
     private(set) var joining: [PathMount] = []
+    /// By the path of a folder that nobody writes to: why some of its readers get no copy.
+    private(set) var sharedByReaders: [String: String] = [:]
 
     /// - Returns: nil if the apps have nothing beside the file.
     init?(of project: DeliveredProject, _ content: ComposeFile.Content, _ client: DataClient, isAdoption: Bool)
@@ -250,8 +252,12 @@ struct ProjectPaths {
         var room: [String: Int] = [:]
         for (index, mount) in mounts.enumerated() where mount.isReadOnly && mount.data == mount.name {
             guard site.devices.count > 1, !isAdoption, !(mounts + others).contains(where: mount.shares),
-                !hasOtherWriter(mount), let location = location(of: mount), isTiedOnlyByReading(index)
+                !hasOtherWriter(mount), isTiedOnlyByReading(index)
             else { continue }
+            guard let location = location(of: mount) else {
+                sharedByReaders[mount.path] = "because your folder lacks it"
+                continue
+            }
             if room[mount.path] == nil {
                 let hasNews = hasData(around: mount) ? await hasNews(at: mount) != false : false
                 await site.survey(DataQuery(names: [mount.name]), client)
@@ -260,7 +266,13 @@ struct ProjectPaths {
                 room[mount.path] = hasNews ? -1 : max(0, places - (hasData(around: mount) ? 0 : 1))
             }
             let needed = site.record(mount.readerCopy) == nil ? 1 : 0
-            guard let left = room[mount.path], left >= needed else { continue }
+            guard let left = room[mount.path], left >= needed else {
+                sharedByReaders[mount.path] =
+                    room[mount.path] == 0
+                    ? "because the devices have no room for another"
+                    : "until `poise down` has fetched what the cluster has there"
+                continue
+            }
             (mounts[index].way, room[mount.path]) = (.data(mount.readerCopy), left - needed)
         }
     }

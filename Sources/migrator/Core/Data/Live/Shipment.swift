@@ -77,10 +77,9 @@ public struct Shipment: Sendable {
     public private(set) var record: ShipmentRecord
 
     /// - Parameter wanted: the fingerprints of the user's files.
-    public init(
-        of wanted: [TreePath: String], deleting deleted: [TreePath], after last: ShipmentRecord,
-        stored: (TreePath) throws -> StoredFile
-    ) throws {
+    public init(of wanted: [TreePath: String], after last: ShipmentRecord, stored: (TreePath) throws -> StoredFile)
+        throws
+    {
         record = last
         var conflicts: Set<TreePath> = []
         for path in wanted.keys.sorted() where last[path] != wanted[path] {
@@ -96,7 +95,17 @@ public struct Shipment: Sendable {
             }
         }
         self.conflicts = conflicts.sorted()
-        for path in deleted.sorted(by: >) where last[path] != nil {
+    }
+
+    /// What comes first: it removes what the user has deleted, and a file that has become a folder or the reverse.
+    public init(
+        deleting deleted: [TreePath], for wanted: [TreePath: String], after last: ShipmentRecord,
+        stored: (TreePath) throws -> StoredFile
+    ) throws {
+        record = last
+        let folder = ShippedFolder.folderFingerprint
+        let otherKinds = wanted.filter { ($0.value == folder) != (last[$0.key] == folder) }.keys
+        for path in (deleted + otherKinds).sorted(by: >) where last[path] != nil {
             (hasChanges, record[path]) = (true, nil)
             let isUntouched = try Self.unit(of: path, stored).allSatisfy {
                 [nil, last[$0]].contains(try stored($0).fingerprint)

@@ -130,11 +130,16 @@ struct ShippedVolume: Sendable {
                 if isNew { try set(.empty) }
                 return []
             }
-            let last = try known ?? ShipmentRecord(inferredFrom: wanted, stored: stored, isUntouched: isUntouched)
+            var last = try known ?? ShipmentRecord(inferredFrom: wanted, stored: stored, isUntouched: isUntouched)
             // A shipment changes the times that it was inferred from.
             if known == nil { try store(last) }
-            let deleted = inner.filter { $0.state.kind == .other }.map(\.path)
-            let shipment = try Shipment(of: wanted, deleting: deleted, after: last, stored: stored)
+            if isEdited {
+                let deleted = inner.filter { $0.state.kind == .other }.map(\.path)
+                let removal = try Shipment(deleting: deleted, for: wanted, after: last, stored: stored)
+                if removal.hasChanges { try apply(removal, pack, keep: keep) }
+                last = removal.record
+            }
+            let shipment = try Shipment(of: wanted, after: last, stored: stored)
             guard isNew || isEdited || shipment.hasChanges && last.isEmpty && shipment.conflicts.isEmpty else {
                 return []
             }

@@ -135,6 +135,12 @@ import Testing
         #expect(content()["private"] == "1")
     }
 
+    @Test func aFileBecomesAFolderAndAFolderAFile() throws {
+        try start(["a": "1", "b": "/", "b/inner": "1"])
+        for _ in 1...2 { try up(["a": "/", "a/inner": "2", "b": "2", "b/inner": "-"]) }
+        #expect(content("data/a") == ["inner": "2"] && content()["b"] == "2")
+    }
+
     @Test func linksAndTimesAreKept() throws {
         try start(["a": "1", "b": "2", "current": "->a"])
         symlink("b", disk.file("data/own"))
