@@ -1,5 +1,5 @@
-/// A paused app doesn't wait for the disk. Each step of a live move is written to memory that outlasts migrator, and the
-/// disk has one state for all of them: the worst that a power cut may have left.
+/// A paused app doesn't wait for the disk. Each step of a live move is written to memory that outlasts migrator, and
+/// the disk has one state for all of them: the worst that a power cut may have left.
 extension Journal {
     /// What the disk must have.
     var lasting: Journal {

@@ -18,7 +18,8 @@ public struct SnapshotCost: Hashable, Sendable {
 
 /// Decides when each protected app of this device sends a snapshot to its standbys, and tells why one is late.
 struct StandbySchedule: Sendable {
-    /// Copies that are made at the same time, and as many more for which packets wait. Each needs some megabytes for its buffers.
+    /// Copies that are made at the same time, and as many more for which packets wait. Each needs some megabytes
+    /// for its buffers.
     static let limit = 8
     /// An app stands still for at most one part in so many of the time.
     private static let pauseShare: Int64 = 5
