@@ -34,6 +34,7 @@ extension DeviceData {
     func setAside(
         _ name: DataName, for id: AppIncarnation, _ cause: SetAsideData.Cause, owing owed: SetAsideData.OwedPaths? = nil
     ) async throws {
+        if cause == .moved || cause == .replaced { try await killReplacedUsers(of: name) }
         guard name.kind == .folder else { return try await setAsideVolume(name, for: id, cause, owed) }
         let real = try folders.locate(name.name)
         guard DataFolders.kind(at: folders.host + real) != nil else { return }
@@ -43,6 +44,14 @@ extension DeviceData {
         try note(name, for: id, cause, at: folders.host + kept) { $0.owe(owed) }
         try folders.rename(real, to: kept)
         try change { $0.pieces.removeAll { name.contains($0.name) } }
+    }
+
+    /// A container's mounts follow the files when they are renamed, and these may become a standby. A paused one
+    /// would write into it when it is woken to stop.
+    private func killReplacedUsers(of name: DataName) async throws {
+        for user in try await users(of: name) where AppContainer(user)?.isSetAside == true {
+            try await docker.signal(user.Id, "KILL")
+        }
     }
 
     private func setAsideVolume(
