@@ -24,10 +24,15 @@ extension SiteState {
             return AppReason(.awaitsServices, device)
         }
         let hasConsent = app.specification.failoverDelay.map { time - record.seenAt >= $0 } ?? false
-        guard hasPings, record.canHoldPackets, !record.isFenced, !record.phase.isShuttingDown, needsFence(app),
+        guard hasPings, mayHaveFence(record), !record.isFenced, !record.phase.isShuttingDown, needsFence(app),
             !hasConsent
         else { return nil }
         return AppReason(.awaitsUnfenced, device)
+    }
+
+    /// A device may get apps before its first report tells whether it can fence. Until then it counts as the others do.
+    private func mayHaveFence(_ record: NodeRecord) -> Bool {
+        record.holdingStatus != .unable && nodes.values.contains(where: \.canHoldPackets)
     }
 
     /// See ``PlacedApp/awaitedFindings``.
@@ -72,7 +77,7 @@ extension SiteState {
         for id in memberIDs {
             guard var record = nodes[id], !record.absent else { continue }
             // The first reports after a start say nothing of it.
-            switch record.report?.load.facts.labels[HoldingStatus.label].flatMap(HoldingStatus.init) {
+            switch record.holdingStatus {
             case .able(let session, _): (record.canHoldPackets, record.isFenced) = (true, session == fenceSession)
             case .unable: (record.canHoldPackets, record.isFenced) = (false, false)
             case nil: if fenceSession == nil { record.isFenced = false }
@@ -91,6 +96,12 @@ extension SiteState {
         guard fenceSession(of: node) != nil, let record = nodes[node] else { return nil }
         let voters = quorum.members - quorum.votes + (isVoter(node) ? 0 : 1)
         return LeaseTerms(voters: voters, absentAfter: leastAbsenceTimeout(of: record))
+    }
+}
+
+extension NodeRecord {
+    fileprivate var holdingStatus: HoldingStatus? {
+        report?.load.facts.labels[HoldingStatus.label].flatMap(HoldingStatus.init)
     }
 }
 

@@ -40,6 +40,17 @@ import Testing
         if !hasLabel { #expect(try chain.web.why.code == .awaitsUnfenced) }
     }
 
+    @Test(arguments: [nil, HoldingStatus.unable])
+    func onlyADeviceThatCannotFenceLosesItsAppsWithoutAFence(status: HoldingStatus?) throws {
+        var chain = try site()
+        chain.facts[0]?.labels[HoldingStatus.label] = status?.description
+        chain.state.nodes[chain.id(0)]?.canHoldPackets = false
+        chain.state.nodes[chain.id(0)]?.isFenced = false
+        try chain.grow(reports: chain.reports())
+        try chain.work(silent: [0], blocks: 20)
+        #expect((chain.place("web") != nil) == (status == .unable))
+    }
+
     @Test func anAppThatWaitsForItsDeviceNeedsNoFence() throws {
         let changes: [(inout AppSpecification) -> Void] = [
             { $0.restart = .never }, { $0.constraints = [PlacementConstraint(.hostname, "pi1")] },
