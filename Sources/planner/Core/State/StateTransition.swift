@@ -86,6 +86,8 @@ struct StateTransition {
             if app.move?.cause == .returning, app.node.flatMap({ state.nodes[$0] })?.absent != false {
                 // It can't confirm that it has paused the app, and has frozen it if that must not run twice.
                 app.returnToFormerNode(state, at: time)
+            } else if let source = silentSource(ofMoving: app) {
+                app.keepOnNode(AppReason(.silent, state.name(of: source)), at: time)
             } else if let move = app.move, move.deadline <= time, !awaitsConfirmation(of: move, app) {
                 app.keepOnNode(AppReason(.moveExpired, state.name(of: move.to)), at: time)
                 app.excludeTarget(move.to, at: time, format: state.format)
@@ -137,13 +139,26 @@ struct StateTransition {
     /// either: the source would run it a second time, without what clients have written meanwhile.
     private func awaitsConfirmation(of move: MoveOrder, _ app: AppRecord) -> Bool {
         guard state.supports(.lateArrivals), move.cause != .returning, time - move.deadline < SiteState.latestArrival,
-            let target = state.nodes[move.to], !target.absent, let reported = target.report?.load.apps
+            let target = state.nodes[move.to], !target.absent, target.report != nil
         else { return false }
         // Its last report may be from before the restore. It soon sends another one, or becomes absent.
-        guard target.reportedAt >= move.deadline else { return true }
+        return target.reportedAt < move.deadline || isReportedByTarget(of: move, app)
+    }
+
+    private func isReportedByTarget(of move: MoveOrder, _ app: AppRecord) -> Bool {
+        let reported = state.nodes[move.to]?.report?.load.apps ?? []
         return (move.group ?? [app.name]).contains { name in
             reported.contains { $0.app == name && $0.incarnation == state.apps[name]?.move?.incarnation }
         }
+    }
+
+    /// The absent source of a move that can end before its deadline, so that the app fails over. The target has
+    /// confirmed nothing yet, and the standby has every write.
+    private func silentSource(ofMoving app: AppRecord) -> NodeID? {
+        guard state.supports(.defaultProtection), let move = app.move, let source = app.node,
+            state.nodes[source]?.absent == true, state.hasLosslessStandby(app), !isReportedByTarget(of: move, app)
+        else { return nil }
+        return source
     }
 
     /// Why an app was just taken off its node, in words that stay true.

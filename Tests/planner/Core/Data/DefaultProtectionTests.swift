@@ -121,6 +121,16 @@ import Testing
         #expect(try chain.placed("web", for: 1).isHeldOnArrival == nil)
     }
 
+    @Test(arguments: [true, false]) func aMoveEndsWithItsSourceOnlyIfTheAppCanFailOver(hasStandby: Bool) throws {
+        var chain = try site { $0.labels[Protection.label] = hasStandby ? nil : Protection.off }
+        let standby = try chain.web.currentStandby?.node
+        try chain.perform(.move(app: "web", to: chain.id(1)))
+        try chain.grow([.other(.call(Call(node: chain.id(0), cause: .silence)))], by: 1, after: 1)
+        try chain.pass(30_000, silent: [0])
+        #expect(try chain.web.phase == (hasStandby ? .placed : .moving))
+        #expect(try chain.web.node == (standby ?? chain.id(0)))
+    }
+
     @Test func aStandbyOfFilesNeedsOnlyAnImageForItsDevice() throws {
         for architectures in [nil, ["arm64"], ["amd64", "arm64"]] {
             var chain = try TestChain.withDefaults { index, facts in
