@@ -75,9 +75,8 @@ struct SiteCommand: AsyncParsableCommand {
             if !isNoticed { throw ExitCode(1) }
         } else {
             let settings = (data ? "DATA=1 " : "") + (care.map { "CARE=\($0) " } ?? "") + (always ? "ALWAYS=1 " : "")
-            results.printFailures("") {
-                "make simulate SUITE=site SEEDS=1 FROM=\($0) \(settings)\(headroom ? "HEADROOM=1 " : "")VERBOSE=1"
-            }
+            let strategy = defaults ? "DEFAULTS=1 " : headroom ? "HEADROOM=1 " : ""
+            results.printFailures("") { "make simulate SUITE=site SEEDS=1 FROM=\($0) \(settings)\(strategy)VERBOSE=1" }
             Self.printFigures(results.map(\.outcome))
             print("\(results.count) seeds, \(failed) failed")
             if failed > 0 { throw ExitCode(1) }

@@ -153,6 +153,7 @@ public final class SimulatedSite {
         scheduleUpdates()
         dataChanges?.start()
         run(until: max(faultPeriod, faultPlan.end, ledger?.start() ?? 0))
+        if options.hasDefaults { ledger?.provokeFailover() }
         (crashRate, handoffFaultRate) = (0, 0)
         let end = max(time.now, handoffFaultsEnd)
         run(until: end)

@@ -23,6 +23,8 @@ public final class SynchronousLedger {
     static let volume = "entries"
     /// Milliseconds in which its faults begin.
     private static let period = 8_000...40_000
+    /// Milliseconds.
+    private static let longestWaitForStandby: Int64 = 90_000
 
     let bug: Bug?
     private unowned let site: SimulatedSite
@@ -54,6 +56,25 @@ public final class SynchronousLedger {
             end = max(end, start + duration)
         }
         return end
+    }
+
+    /// Few sites without labels have a standby in sync just when a fault begins. So this waits for one, and then takes
+    /// the app's device away for long enough, sometimes in the middle of a move or an update.
+    func provokeFailover() {
+        let time = site.time
+        let limit = time.now + Self.longestWaitForStandby
+        while site.checker.violations.isEmpty, time.now < limit, !isInSync { site.run(until: time.now + 250) }
+        guard isInSync else { return }
+        if time.chance(perMille: 400) { operate() }
+        site.run(until: time.now + time.draw(0...2_000))
+        guard let source = device(record?.node) else { return }
+        let duration = time.draw(15_000...20_000)
+        fail(source, for: duration, by: 0...1)
+        site.run(until: time.now + duration)
+    }
+
+    private var isInSync: Bool {
+        site.checker.chain?.state.appStatuses.first { $0.name == Self.app }?.copies.first?.isCurrent == true
     }
 
     // MARK: The operator and the faults
@@ -96,12 +117,13 @@ public final class SynchronousLedger {
         if hitsBoth { fail(standby, for: site.time.draw(50...Int(duration))) }
     }
 
-    private func fail(_ device: SimulatedDevice, for duration: Int64) {
+    /// - Parameter choice: among a power cut, a pulled cable, and the end of migrator.
+    private func fail(_ device: SimulatedDevice, for duration: Int64, by choice: ClosedRange<Int> = 0...2) {
         let kinds: [FaultPlan.Fault.Kind] = [
             .powerCut(device: device.number), .partition(site.devices.map { $0 === device ? 1 : 0 }),
             .kill(.migrator, device: device.number),
         ]
-        site.begin(FaultPlan.Fault(start: site.time.now, duration: duration, kind: kinds[Int(site.time.draw(0...2))]))
+        site.begin(FaultPlan.Fault(start: site.time.now, duration: duration, kind: kinds[Int(site.time.draw(choice))]))
     }
 
     // MARK: Clients
@@ -149,7 +171,6 @@ public final class SynchronousLedger {
 
     /// What is not yet as it should be after the last fault.
     func remainingProblems(_ state: SiteState) -> [String] {
-        let isInSync = state.appStatuses.first { $0.name == Self.app }?.copies.first?.isCurrent == true
         let isConfirming = confirmed.contains { $0.incarnation + 5 > writes }
         return (isInSync ? [] : ["\(Self.app) has no standby in sync"])
             + (isConfirming ? [] : ["\(Self.app) confirms no writes"])
