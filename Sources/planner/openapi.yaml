@@ -731,7 +731,7 @@ paths:
                   state: {type: string, description: as in an app}
                   node: {type: string}
                   incarnation: {type: integer}
-                  since: {type: integer, description: "block time, milliseconds since 1970"}
+                  since: {type: integer, description: "the time of day, in milliseconds since 1970"}
                   reason: {type: string, description: why it is in this phase}
                   strategy: {type: string}
                   demandMillicores: {type: integer}
@@ -1348,7 +1348,7 @@ components:
       description: the last time that this version of an app has lost its memory
       required: [time, incarnation, reason, isPlanned]
       properties:
-        time: {type: integer, description: "block time, milliseconds since 1970"}
+        time: {type: integer, description: "the time of day, in milliseconds since 1970"}
         incarnation: {type: integer, description: the placement that began without the memory}
         reason: {type: string}
         isPlanned: {type: boolean, description: whether it was a move that is meant to be a restart}

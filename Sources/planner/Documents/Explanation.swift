@@ -35,7 +35,7 @@ public struct Explanation: Codable, Hashable, Sendable {
     public var state: String?
     public var node: String?
     public var incarnation: UInt64
-    /// Block time since when, milliseconds since 1970.
+    /// Since when, in milliseconds since 1970. The core has block time here, and the routes make it the time of day.
     public var since: Int64
     /// Why it was last moved or placed anew; empty if it never was, and during a move.
     public var reason: String

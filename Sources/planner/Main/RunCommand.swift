@@ -31,7 +31,7 @@ struct RunCommand: AsyncParsableCommand {
             service: "planner", runDirectory: runDirectory, openapi: PackageResources.openapi_yaml,
             metrics: service.metrics.registry, stateDirectory: stateDirectory,
             health: { await health.checks().merging(watcher.checks) { $1 } })
-        PlannerRoutes(service: service).add(to: host.router)
+        PlannerRoutes(service: service, timeOfDay: { await watcher.timeOfDay(at: $0) }).add(to: host.router)
         watcher.addRoutes(to: host.router)
         try await host.run(tasks: [ServiceTask("planner") { try await service.run() }] + watcher.tasks)
     }

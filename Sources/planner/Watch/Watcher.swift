@@ -75,6 +75,8 @@ package struct Watcher: Sendable {
         history.add(to: router)
     }
 
+    package func timeOfDay(at blockTime: Int64) async -> Int64 { await history.timeOfDay(at: blockTime) }
+
     /// Its part of planner's health.
     package var checks: [String: HealthCheck] {
         ["alerts": routes.alerts.check, "mqtt": bridge?.check].compactMapValues { $0 }

@@ -213,7 +213,7 @@ public struct PlacedApp: Codable, Hashable, Sendable {
 
 /// The last time that an app was started anew, though nobody had given it a new version or ordered a plain restart.
 public struct MemoryLoss: FieldCodable, Codable, Hashable {
-    /// Block time, milliseconds since 1970.
+    /// The time of day, in milliseconds since 1970. Up to format 5 it is block time.
     public var time: Int64
     /// The placement that began without the memory.
     public var incarnation: UInt64

@@ -22,6 +22,9 @@ extension AppRecord {
 }
 
 extension SiteState {
+    /// The ``MemoryLoss/time`` of a loss in this block.
+    var lossTime: Int64 { supports(.outages) ? max(time, wallTime) : time }
+
     /// Why the app of a receipt has lost its memory, by what its device says or else by what the chain knows; nil if it has not.
     func memoryLoss(by receipt: Receipt) -> String? {
         if let reason = receipt.memoryLoss { return reason }

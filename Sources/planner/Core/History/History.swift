@@ -33,6 +33,8 @@ public struct History: Sendable {
     public private(set) var events: [Event] = []
     private var places = Places()
     private var clock = TimeOfDay()
+    /// By how much block time was behind the time of day, from each block with an event on. Oldest first.
+    private var lags: [(since: Int64, milliseconds: Int64)] = []
 
     public init() {}
 
@@ -91,6 +93,13 @@ public struct History: Sendable {
     private mutating func note(_ new: [(subject: String, text: String)]) {
         events += new.map { Event(time: clock.now, subject: $0.subject, text: $0.text) }
         if events.count > Self.eventLimit { events.removeFirst(events.count - Self.eventLimit) }
+        guard !new.isEmpty, abs(clock.now - timeOfDay(at: time)) >= 1_000 else { return }
+        lags = lags.suffix(Self.eventLimit - 1) + [(time, clock.now - time)]
+    }
+
+    /// The time of day of a block in which something has happened.
+    public func timeOfDay(at blockTime: Int64) -> Int64 {
+        blockTime + (lags.last { $0.since <= blockTime }?.milliseconds ?? 0)
     }
 
     private mutating func add(_ report: Report) {
@@ -131,8 +140,8 @@ public struct History: Sendable {
     /// Milliseconds of block time between two writes: an hour, and more for over 1 MB. So a large site doesn't wear out its disks faster.
     public var storeInterval: Int64 { 3_600_000 * Int64(1 + series.count / 350) }
 
-    /// Block time at which the newest value of a span begins.
-    public func end(_ span: Span) -> Int64 { time / span.step * span.step }
+    /// The time of day at which the newest value of a span begins.
+    public func end(_ span: Span) -> Int64 { max(time, clock.now) - time % span.step }
 }
 
 /// One figure over all spans.
@@ -218,7 +227,8 @@ extension History: ByteCodable {
             writer.text(event.text)
         }
         writer.value(places)
-        writer.integer(clock.now)
+        writer.values(clock.now, UInt32(lags.count))
+        for lag in lags { writer.values(lag.since, lag.milliseconds) }
     }
 
     public init(from reader: inout ByteReader) throws {
@@ -234,7 +244,11 @@ extension History: ByteCodable {
                     text: try reader.text("an event", limit: 8_192)))
         }
         places = try reader.value()
-        // The files of Poise 0.4 end here.
-        if reader.remaining > 0 { clock.now = try reader.integer() }
+        // The files of earlier releases end here.
+        guard reader.remaining > 0 else { return }
+        clock.now = try reader.integer()
+        for _ in 0..<min(Self.eventLimit, Int(try reader.integer(UInt32.self))) {
+            lags.append((try reader.integer(), try reader.integer()))
+        }
     }
 }

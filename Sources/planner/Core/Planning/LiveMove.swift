@@ -50,7 +50,8 @@ extension SiteState {
             // After a crash, its restart policy starts it.
             return
         }
-        apps[app.name]?.noteMemoryLoss("\(harm), so the cluster ordered a restart", at: time)
+        let lostAt = lossTime
+        apps[app.name]?.noteMemoryLoss("\(harm), so the cluster ordered a restart", at: lostAt)
     }
 
     private func symptom(in receipt: Receipt) -> String? {

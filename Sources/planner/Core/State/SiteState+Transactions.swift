@@ -257,21 +257,21 @@ extension SiteState {
         case .running where isTarget || (isHolder && app.phase == .placed):
             confirm(&app, by: receipt, hasMoved: isTarget, features, at: time)
         case .running where isHolder && bringsOnlyImageVolumes(receipt, of: app): break
-        case .running where isHolder && (app.features != features || app.isNewLoss(receipt, at: time)):
+        case .running where isHolder && (app.features != features || app.isNewLoss(receipt, at: lossTime)):
             // It was restarted, and may have chosen other code.
             app.features = features
             // One that uses the network of another app may have arrived with that, and can't always come live.
             let hasFollowed = app.networkOwner != nil && app.since == app.movedAt && time - app.movedAt < 30_000
-            app.noteMemoryLoss(receipt.memoryLoss, isPlanned: hasFollowed, at: time)
+            app.noteMemoryLoss(receipt.memoryLoss, isPlanned: hasFollowed, at: lossTime)
         case .running where isHolder && receipt.hasImageVolumes == true && !app.hasImageVolumes: break
         case .refused where isTarget || (ofMove && app.node == sender), .failed where isTarget:
             app.endMove(refusedBy: receipt, at: time, format: format)
-            app.noteMemoryLoss(receipt.memoryLoss, at: time)
+            app.noteMemoryLoss(receipt.memoryLoss, at: lossTime)
         case .refused where isLateRefusal(receipt, of: app, from: sender, at: time):
             if app.isNewRefusal(receipt) {
                 app.lastingRefusal = LastingRefusal(version: app.specificationHash, reason: receipt.reason)
             }
-            app.noteMemoryLoss(receipt.memoryLoss, at: time)
+            app.noteMemoryLoss(receipt.memoryLoss, at: lossTime)
         case .copying where ofMove && app.node == sender && mayTakeLonger(app, at: time):
             app.move?.deadline = time + parameters.moveDeadline
             app.move?.height = height
@@ -363,13 +363,14 @@ extension SiteState {
         app.run(at: time)
         app.why = reason
         app.condition = receipt.condition
-        app.noteMemoryLoss(loss, isPlanned: isPlanned, at: time)
+        app.noteMemoryLoss(loss, isPlanned: isPlanned, at: lossTime)
     }
 
     /// Whether the source of a move has news about it, after the target or the deadline has ended it.
     private func isLateRefusal(_ receipt: Receipt, of app: AppRecord, from sender: NodeID, at time: Int64) -> Bool {
         app.phase.isPlaced && app.node == sender && receipt.incarnation > app.incarnation
-            && receipt.incarnation < nextIncarnation && (app.isNewRefusal(receipt) || app.isNewLoss(receipt, at: time))
+            && receipt.incarnation < nextIncarnation
+            && (app.isNewRefusal(receipt) || app.isNewLoss(receipt, at: lossTime))
     }
 
     /// Whether a move gets more time. A receipt that arrives twice has no effect the second time.

@@ -13,6 +13,8 @@ struct PlannerRoutes {
     static let blockBytes = 4 << 20
 
     let service: PlannerService
+    /// Turns a block time into the time of day.
+    var timeOfDay: @Sendable (Int64) async -> Int64 = { $0 }
 
     func add(to router: ServiceRouter) {
         router.get("placement") { _, context in
@@ -129,9 +131,10 @@ struct PlannerRoutes {
 
     func explanation(_ name: String) async throws -> Response {
         let core = try await founded()
-        guard let explanation = await core.read({ $0.state?.explanation(of: name) }) else {
+        guard var explanation = await core.read({ $0.state?.explanation(of: name) }) else {
             throw unknownApp(name)
         }
+        explanation.since = await timeOfDay(explanation.since)
         return try Response.json(explanation)
     }
 

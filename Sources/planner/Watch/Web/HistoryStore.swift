@@ -69,9 +69,15 @@ final class HistoryStore: Sendable {
         }
     }
 
+    /// See ``History/timeOfDay(at:)``.
+    func timeOfDay(at blockTime: Int64) async -> Int64 {
+        await addBlocks()
+        return history.withLock { $0.timeOfDay(at: blockTime) }
+    }
+
     /// `GET /history`.
     struct View: Encodable {
-        /// Block time at which the newest value begins, and milliseconds between two values.
+        /// The time of day at which the newest value begins, and milliseconds between two values.
         var end: Int64
         var step: Int64
         /// By names such as `cpu/attic`, in thousandths, and `app-memory/NAME` in MB. Oldest first.

@@ -64,6 +64,20 @@ import Testing
             ])
     }
 
+    @Test func blocksBeforeAndAfterAnOutageKeepTheirTimeOfDay() throws {
+        var (chain, history) = (try TestChain.reporting(nodes: 1), History())
+        var times: [(block: Int64, day: Int64)] = []
+        for (app, outage) in [("before", Int64(0)), ("after", 3_600_000)] {
+            chain.clocks[0] = chain.state.time + outage
+            try chain.grow([.submit([SubmittedApp(specification: .test(app))])], reports: chain.reports())
+            history.add(chain.certify(try #require(chain.last)))
+            times.append((chain.state.time, try #require(history.events.last).time))
+        }
+        #expect(times[1].day - times[0].day > 3_500_000)
+        let stored = try History(encoded: history.encoded)
+        for time in times { #expect(stored.timeOfDay(at: time.block) == time.day) }
+    }
+
     @Test func anOrderStandsInTheHistoryOfEachOfItsApps() {
         var (chain, places) = (TestChain(nodes: 1), Places())
         let changes = places.changes(by: chain.order(.run(.stop, apps: ["db", "web"])), of: chain.id(0))
