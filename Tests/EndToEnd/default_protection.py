@@ -164,6 +164,51 @@ def move_loses_no_write(site, outside):
 
 
 @with_outside_host
+def moving_app_fails_over(site, outside):
+    """The source of a move loses its power. The app goes on from its standby without waiting for the move's deadline"""
+    up(site, "pi1", ledger=ledger())
+    source, standby = site["pi1"], wait_for_sync(site)
+    target = next(device for device in site.devices if device not in (source, standby))
+    standby.poise("configure", "--move-deadline-ms", "600000")
+    with CountingClient(outside, PORT, answer_timeout=2, pause=0.05, address=standby.address) as client:
+        assert wait_for_sync(site) is standby
+        # So the move can't end before the power cut.
+        target.exec("docker", "pause", "poise-migrator")
+        with ThreadPoolExecutor(1) as pool:
+            pool.submit(standby.poise, "move", APP, target.name, check=False)
+            wait_until("the move is ordered", lambda: status(site)["phase"] == "moving", every=0.1)
+            cut_power(site, source)
+            client.wait_for_writes()
+            target.exec("docker", "unpause", "poise-migrator")
+        client.check()
+    assert fixture.where(site, APP) == standby.name and f"lost-writes/{APP}" not in findings(standby)
+
+
+@with_outside_host
+def old_instance_spares_the_standby(site, outside):
+    """After a partition, the replaced instance ends without a write into the files that its device uses again"""
+    old = site["pi1"]
+    script = 'trap "touch /data/farewell; exit" TERM; python3 -c "$$0" /data/ledger.db & wait'
+    up(site, old.name, ledger=ledger() | {"command": ["sh", "-c", script, LEDGER], "stop_signal": "SIGTERM"})
+    standby = wait_for_sync(site)
+    instance = old.exec("docker", "inspect", "--format", "{{.Id}}", f"poise-app-{APP}").stdout.strip()
+    confirmed = rows(outside, standby, "add")
+    for other in site.devices[1:]:
+        site.lab("cut", old.name, other.name)
+    wait_until("the standby has taken over", lambda: APP in standby.running_apps())
+    assert rows(outside, standby, "add") > confirmed
+    site.lab("heal")
+    wait_until("the old files are set aside", lambda: old.exec(
+        "sh", "-c", "find /var/lib/docker/poise-* -name ledger.db", check=False).stdout)
+    assert instance not in old.exec("docker", "ps", "--quiet", "--no-trunc").stdout
+
+    wait_for_sync(site)
+    standby.poise("move", APP, old.name)
+    assert rows(outside, old) > confirmed
+    assert "farewell" not in old.poise("exec", APP, "ls", "/data").stdout
+
+
+@with_outside_host
 def only_servers_start_elsewhere(site, outside):
     """Without a restart policy a server fails over, and a job doesn't. A database in a container waits for its rows"""
     seat, lost = site["pi1"], site["pi2"]
@@ -279,13 +324,17 @@ def risks_and_outages_are_told(site):
     switch_on(site, *site.devices)
     wait_until("the outage is an event", lambda: events(cut, "the cluster was down for"))
     fixture.single_copy(site, APP)
+    loss = wait_until("the loss of its memory is noted", lambda: status(site).get("memoryLoss"))
+    assert cut + OUTAGE_SECONDS <= loss["time"] / 1000 <= time.time() + TOLERANCE, (cut, loss)
 
     began = time.time()
     seat.poise("stop", APP)
     ended = time.time()
     stop, *_ = wait_until("the stop is an event", lambda: events(cut, f"stop {APP}"))
-    assert began - TOLERANCE <= stop["time"] / 1000 <= ended + TOLERANCE, (began, stop, ended)
+    since = json.loads(seat.poise("explain", APP, "--json").stdout)["since"]
+    for told in (stop["time"], since):
+        assert began - TOLERANCE <= told / 1000 <= ended + TOLERANCE, (began, stop, since, ended)
 
 
-TESTS = [data_fails_over_by_default, move_loses_no_write, only_servers_start_elsewhere, outside_hears_one_instance,
-         risks_and_outages_are_told]
+TESTS = [data_fails_over_by_default, move_loses_no_write, moving_app_fails_over, old_instance_spares_the_standby,
+         only_servers_start_elsewhere, outside_hears_one_instance, risks_and_outages_are_told]

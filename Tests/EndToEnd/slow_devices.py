@@ -8,6 +8,7 @@ import time
 
 import card_site
 import fixture
+from counting_client import CountingClient, redis
 from emulated_site import wait_until
 
 IMAGE = "poise/demo:dev"
@@ -199,6 +200,47 @@ def slow_device(site):
     for fault in (stalling_card, hanging_docker, short_memory, delayed_packets):
         fault(trial)
         trial.check()
+
+
+def busy_card(site, device):
+    card_site.set_speed([device], 2)
+    device.exec("dd", "if=/dev/zero", "of=/var/tmp/download", "bs=1M", "count=40", "conv=fsync")
+    card_site.set_speed([device], card_site.CARD_SPEED)
+
+
+def busy_cpu(site, device):
+    site.lab("limit", device.name, "0.5", "0")
+    device.exec("sh", "-c", "for _ in 1 2 3 4; do timeout 20 sha256sum /dev/zero & done; wait")
+    site.lab("limit", device.name, "0", "0")
+
+
+def flapping_link(site, device):
+    for _ in range(6):
+        site.lab("cut", device.name)
+        time.sleep(1.5)
+        site.lab("heal")
+        time.sleep(3)
+
+
+@fixture.cluster(**card_site.differences("ext4:4g"))
+def unsteady_device_keeps_its_apps(site):
+    """A busy card, a busy CPU and a link that comes and goes cause no failover of an app without a label"""
+    card_site.settle(site)
+    device, seat = site["pi1"], site["pi2"]
+    project = {"name": "home", "services": {"db": redis(6379, "db")}, "volumes": {"db": {}}}
+    seat.poise("configure", "--margin-ppm", "1000000")
+    seat.poise("up", "-", "--on", device.name, stdin=json.dumps(project))
+    wait_until("db has a standby in sync", lambda: any(
+        copy.get("isCurrent") for copy in site.apps(seat)["db.home"]["copies"]))
+    card_site.set_speed(site.devices, card_site.CARD_SPEED)
+    incarnation = site.apps(seat)["db.home"]["incarnation"]
+    for fault in (busy_card, busy_cpu, flapping_link):
+        with CountingClient(seat, 6379, pause=0.05) as client:
+            fault(site, device)
+            print(f"  {fault.__name__}: the longest wait was {client.wait_for_writes().longest_wait:.1f} s")
+            client.check()
+        app = site.apps(seat)["db.home"]
+        assert (app["node"], app["incarnation"]) == (device.name, incarnation), (fault.__name__, app)
 
 
 def address_holder(site, address):

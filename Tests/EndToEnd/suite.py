@@ -284,6 +284,7 @@ OTHERS = [
     slow_boot.exited_app_is_missing,
     slow_devices.slow_device,
     slow_devices.failed_card,
+    slow_devices.unsteady_device_keeps_its_apps,
     slowness.slow_site,
     slowness.wrong_clock,
     *stored_data.TESTS,
