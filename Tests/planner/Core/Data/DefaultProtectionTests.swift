@@ -126,7 +126,7 @@ import Testing
         let standby = try chain.web.currentStandby?.node
         try chain.perform(.move(app: "web", to: chain.id(1)))
         try chain.grow([.other(.call(Call(node: chain.id(0), cause: .silence)))], by: 1, after: 1)
-        try chain.pass(30_000, silent: [0])
+        for _ in 0..<20 { try chain.pass(1_000, silent: [0]) }
         #expect(try chain.web.phase == (hasStandby ? .placed : .moving))
         #expect(try chain.web.node == (standby ?? chain.id(0)))
     }

@@ -153,10 +153,10 @@ extension DeviceData {
                 // Docker has created it for this move.
                 volume.Labels?[ContainerNames.incarnationLabel] != "\(id.incarnation)"
             else { continue }
-            try await setAside(name, for: id, cause(ofReplacing: name, at: volume.Mountpoint))
+            try await retire(name, for: id, cause(ofReplacing: name, at: volume.Mountpoint))
         }
         for name in carried {
-            try await setAside(name, for: id, cause(ofReplacing: name, at: try await path(of: name)))
+            try await retire(name, for: id, cause(ofReplacing: name, at: try await path(of: name)))
         }
         try change { ledger in
             // The app brings its own list of volumes.
@@ -251,7 +251,7 @@ extension DeviceData {
                 // Docker keeps a volume that a container which was set aside has.
                 guard volume.isPlain, folders.hasFiles(volume.Mountpoint) else { continue }
                 let state = AppIncarnation(app: app, incarnation: UInt64(WallClock.nowMilliseconds()))
-                try await setAside(name, for: state, .moved)
+                try await retire(name, for: state, .moved)
             }
         }
         try change { $0.containers[app] = nil }
@@ -262,8 +262,7 @@ extension DeviceData {
         guard await isStale(name), let app = ledger[name]?.user.app,
             try await users(of: name).allSatisfy({ AppContainer($0)?.isSetAside == true })
         else { return }
-        try await setAside(
-            name, for: AppIncarnation(app: app, incarnation: UInt64(WallClock.nowMilliseconds())), .moved)
+        try await retire(name, for: AppIncarnation(app: app, incarnation: UInt64(WallClock.nowMilliseconds())), .moved)
     }
 
     /// Whether it is a volume of the site that no other container needs, so that its files leave with these.
@@ -287,7 +286,7 @@ extension DeviceData {
             for old in ledger.setAside where old.name == name && old.cause == .moved && old.id != id {
                 try await remove(old)
             }
-            try await setAside(name, for: id, .moved)
+            try await retire(name, for: id, .moved)
         } catch let error where !(error is CancellationError) {
             // The ledger keeps apps from starting on it.
             Logger(label: "data").warning("\(name.name) has moved away, and can't be set aside here: \(error)")

@@ -34,7 +34,6 @@ extension DeviceData {
     func setAside(
         _ name: DataName, for id: AppIncarnation, _ cause: SetAsideData.Cause, owing owed: SetAsideData.OwedPaths? = nil
     ) async throws {
-        if cause == .moved || cause == .replaced { try await killReplacedUsers(of: name) }
         guard name.kind == .folder else { return try await setAsideVolume(name, for: id, cause, owed) }
         let real = try folders.locate(name.name)
         guard DataFolders.kind(at: folders.host + real) != nil else { return }
@@ -46,12 +45,13 @@ extension DeviceData {
         try change { $0.pieces.removeAll { name.contains($0.name) } }
     }
 
-    /// A container's mounts follow the files when they are renamed, and these may become a standby. A paused one
-    /// would write into it when it is woken to stop.
-    private func killReplacedUsers(of name: DataName) async throws {
-        for user in try await users(of: name) where AppContainer(user)?.isSetAside == true {
+    /// Sets aside data whose app runs elsewhere. Such files may become a standby, and the mounts of a replaced container
+    /// follow them. So it is killed first: a paused one would write into them when it is woken to stop.
+    func retire(_ name: DataName, for id: AppIncarnation, _ cause: SetAsideData.Cause) async throws {
+        for user in try await users(of: name) where cause != .exchanged && AppContainer(user)?.isSetAside == true {
             try await docker.signal(user.Id, "KILL")
         }
+        try await setAside(name, for: id, cause)
     }
 
     private func setAsideVolume(

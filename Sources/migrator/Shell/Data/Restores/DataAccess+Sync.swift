@@ -159,7 +159,7 @@ extension DataAccess {
         guard name.kind == .folder else { return try await presentPlace(of: name) }
         let id = AppIncarnation(app: "none", incarnation: UInt64(WallClock.nowMilliseconds()))
         for piece in data.ledger.pieces where piece.name.overlaps(name) {
-            if await data.isStale(piece.name) { try await data.setAside(piece.name, for: id, .replaced) }
+            if await data.isStale(piece.name) { try await data.retire(piece.name, for: id, .replaced) }
         }
         let real = try data.folders.locate(name.name)
         try data.folders.checkDisk(of: real)

@@ -159,7 +159,7 @@ struct DataTransfers: Sendable {
             let piece = DataLedger.Piece(name: name, stamp: DataFolders.stamp(at: place) ?? "", user: id, isStale: true)
             try data.change { $0[name] = piece }
             if name.kind == .folder { try data.folders.forgetSingleFile(name.name) }
-            try await data.setAside(name, for: id, .moved)
+            try await data.retire(name, for: id, .moved)
             if name.kind == .volume { try await data.removeVolume(name) }
         }
     }
