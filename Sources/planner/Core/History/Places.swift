@@ -24,6 +24,8 @@ struct Places: ByteCodable {
     private var apps: [String: String] = [:]
     /// The names of the devices that have copies of a protected app.
     private var copies: [String: String] = [:]
+    /// The devices that have not answered a call. It matters only for seconds, and isn't stored.
+    private var called: Set<NodeID> = []
 
     init() {}
 
@@ -45,6 +47,7 @@ struct Places: ByteCodable {
     mutating func heard(_ report: Report, of sender: NodeID, at time: Int64?) -> [Change] {
         let time = time ?? .max
         var changes: [Change] = []
+        called.remove(sender)
         if let index = nodes.firstIndex(where: { $0.id == sender }) {
             if nodes[index].isSilent { changes.append((report.name, "\(report.name) is back")) }
             nodes[index] = Node(id: sender, name: report.name, heardAt: time)
@@ -60,11 +63,14 @@ struct Places: ByteCodable {
     mutating func call(_ node: NodeID, at time: Int64) {
         guard let index = nodes.firstIndex(where: { $0.id == node }) else { return }
         nodes[index].heardAt = min(nodes[index].heardAt, time)
+        called.insert(node)
     }
 
-    mutating func silent(at time: Int64) -> [Change] {
+    mutating func silent(at time: Int64) -> [Change] { markSilent { time - $0.heardAt > Self.silence } }
+
+    private mutating func markSilent(where isSilent: (Node) -> Bool) -> [Change] {
         var changes: [Change] = []
-        for index in nodes.indices where !nodes[index].isSilent && time - nodes[index].heardAt > Self.silence {
+        for index in nodes.indices where !nodes[index].isSilent && isSilent(nodes[index]) {
             nodes[index].isSilent = true
             changes.append((nodes[index].name, "\(nodes[index].name) is silent"))
         }
@@ -124,7 +130,11 @@ struct Places: ByteCodable {
         case .running:
             let before = apps.updateValue(here, forKey: app)
             guard let before, before != here else { return [(app, "\(app) has started on \(here)")] }
-            guard receipt.transfer != nil else { return [(app, "\(app) was on \(before), and has started on \(here)")] }
+            guard receipt.transfer != nil else {
+                // A failover comes sooner than a silence would become an event.
+                let cause = markSilent { [called] in $0.name == before && called.contains($0.id) }
+                return cause + [(app, "\(app) was on \(before), and has started on \(here)")]
+            }
             let pause = receipt.pause.map { ", and stood still for \(Self.seconds($0)) s" } ?? ""
             return [(app, "\(app) has moved from \(before) to \(here)\(pause)")]
         case .failed: return [(app, "\(app) has failed on \(here): \(receipt.reason)")]

@@ -78,6 +78,18 @@ import Testing
         for time in times { #expect(stored.timeOfDay(at: time.block) == time.day) }
     }
 
+    @Test func theSilenceOfADeviceStandsBeforeTheFailoverOfItsApp() throws {
+        var (chain, places) = (TestChain(nodes: 2), Places())
+        let report = try Report(encoded: chain.report(by: 0).payload.bytes)
+        let running = Transaction.receipt(Receipt(app: "web", incarnation: 1, outcome: .running))
+        _ = places.heard(report, of: chain.id(0), at: nil)
+        _ = places.changes(by: running, of: chain.id(0))
+        places.call(chain.id(0), at: 0)
+        let told = places.changes(by: running, of: chain.id(1))
+        #expect(told.map(\.subject) == ["pi1", "web"] && told.first?.text == "pi1 is silent")
+        #expect(places.silent(at: 60_000).isEmpty)
+    }
+
     @Test func anOrderStandsInTheHistoryOfEachOfItsApps() {
         var (chain, places) = (TestChain(nodes: 1), Places())
         let changes = places.changes(by: chain.order(.run(.stop, apps: ["db", "web"])), of: chain.id(0))
