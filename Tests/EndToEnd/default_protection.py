@@ -197,6 +197,8 @@ def old_instance_spares_the_standby(site, outside):
         site.lab("cut", old.name, other.name)
     wait_until("the standby has taken over", lambda: APP in standby.running_apps())
     assert rows(outside, standby, "add") > confirmed
+    wait_until("the old device doubts its own list", lambda: "may be out of date" in old.poise("ps").stderr)
+    assert "may be out of date" not in standby.poise("ps").stderr
     site.lab("heal")
     wait_until("the old files are set aside", lambda: old.exec(
         "sh", "-c", "find /var/lib/docker/poise-* -name ledger.db", check=False).stdout)

@@ -89,13 +89,18 @@ extension SiteState {
                 && localRecords(of: app).contains { $0.node == lost }
         }
         return resting.sorted { $0.name < $1.name }.map { app in
-            guard let copy = usableCopy(of: app) else {
+            let usable = usableCopy(of: app)
+            guard let copy = usable ?? app.copies.first(where: { nodes[$0.node] != nil }) else {
                 let text = "doesn't run now, and has no standby"
                 return FailureForecast.App(name: app.name, outcome: .waits, text: text)
             }
             let standby = name(of: copy.node)
-            let text =
-                "doesn't run now. \(standby) has a snapshot of its data that is \(Self.words(time - copy.time)) old"
+            let snapshot = "\(standby) has a snapshot of its data that is \(Self.words(time - copy.time)) old"
+            guard usable != nil else {
+                let text = "doesn't run now, and would wait for \(name(of: lost)). \(snapshot)"
+                return FailureForecast.App(name: app.name, outcome: .waits, text: text)
+            }
+            let text = "doesn't run now. \(snapshot)"
             return FailureForecast.App(name: app.name, outcome: .failsOver, node: standby, text: text)
         }
     }

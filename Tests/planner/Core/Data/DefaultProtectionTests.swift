@@ -168,6 +168,14 @@ import Testing
         }
     }
 
+    @Test func theForecastNamesTheStandbyOfARemovedApp() throws {
+        var chain = try site()
+        let standby = chain.state.name(of: try #require(try chain.web.currentStandby?.node))
+        try chain.perform(.remove(app: "web", volumes: false))
+        let fate = try #require(chain.state.failureForecasts.first?.apps.first)
+        #expect(fate.outcome == .waits && fate.text.contains("would wait for pi1. \(standby) has a snapshot"))
+    }
+
     @Test func appsSpreadAgainAfterAFailover() throws {
         var chain = try TestChain.withDefaults()
         chain.state.parameters.strategy = HeadroomStrategy.name
