@@ -49,8 +49,11 @@ struct SiteSimulationTests {
 
     /// In seed 10 a device comes back with the ledger still running, when its successor is no longer held.
     /// In seed 144 a device is cut off just when the chain stops counting its network as slow.
+    /// In seed 200274 an app is about to return from a device that is cut off before it has confirmed its fence.
+    /// In seed 200354 a device learns that an app was replaced while it is restarting that app.
+    /// In seed 200454 the blocks that tell a device of replaced apps also end its fence.
     @Test func sitesWithoutLabelsLoseNoWriteAndAreHeardOnce() {
-        let outcomes = [4, 5, 10, 26, 30, 32, 144].map {
+        let outcomes = [4, 5, 10, 26, 30, 32, 144, 200_274, 200_354, 200_454].map {
             SimulatedSite(seed: $0, options: SimulatedSite.Options().withDefaults()).run()
         }
         #expect(outcomes.flatMap(\.violations) == [])

@@ -30,6 +30,12 @@ extension SiteState {
         return AppReason(.awaitsUnfenced, device)
     }
 
+    /// Whether an app must wait for its absent node, and so can't return to an earlier instance either.
+    func isKeptByAbsentNode(_ app: AppRecord) -> Bool {
+        guard supports(.fencing), let node = app.node, nodes[node]?.absent == true else { return false }
+        return reason(toKeep: app, on: node) != nil
+    }
+
     /// A device may get apps before its first report tells whether it can fence. Until then it counts as the others do.
     private func mayHaveFence(_ record: NodeRecord) -> Bool {
         record.holdingStatus != .unable && nodes.values.contains(where: \.canHoldPackets)

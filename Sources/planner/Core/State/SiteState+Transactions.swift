@@ -300,7 +300,7 @@ extension SiteState {
         case .condition where bringsImageVolumes(receipt, of: app, from: sender): break
         case .kept where app.startsAtBoot && app.keptOn == sender && app.incarnation == receipt.incarnation:
             (app.isStopped, app.since) = (false, time)
-        case .kept where mayReturn(app, to: sender, receipt.incarnation):
+        case .kept where mayReturn(app, to: sender, receipt.incarnation) && !isKeptByAbsentNode(app):
             if app.phase == .pending {
                 app.returnToFormerNode(self, at: time)
             } else {

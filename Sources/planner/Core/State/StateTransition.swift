@@ -83,7 +83,9 @@ struct StateTransition {
             app.exclusions.removeAll { $0.isOver(at: time, format: state.format) }
             if let node = app.keptOn, state.nodes[node] == nil { (app.keptOn, app.isStopping) = (nil, false) }
             if let former = app.former, former.until <= time { app.former = nil }
-            if app.move?.cause == .returning, app.node.flatMap({ state.nodes[$0] })?.absent != false {
+            if app.move?.cause == .returning, state.isKeptByAbsentNode(app) {
+                app.keepOnNode(app.why, at: time)
+            } else if app.move?.cause == .returning, app.node.flatMap({ state.nodes[$0] })?.absent != false {
                 // It can't confirm that it has paused the app, and has frozen it if that must not run twice.
                 app.returnToFormerNode(state, at: time)
             } else if let source = silentSource(ofMoving: app) {
