@@ -34,8 +34,6 @@ public struct MigratorMachine: StateMachine {
     private var mentions: [String: Set<String>] = [:]
     /// See ``addressesOfReplacedApps``, as the network has them.
     private var silenced: [IPv4Address] = []
-    /// See ``fencedAddressesOfReplacedApps``, as the network has them.
-    private var stillFenced: [IPv4Address] = []
     private var formerRoutes = SiteNetwork.FormerRoutes()
     var pauses: Pauses
     /// Oldest first.
@@ -73,7 +71,6 @@ public struct MigratorMachine: StateMachine {
         let hasChanged =
             (journal, progress, mentions) != (before.journal, before.progress, before.mentions)
             || silenced != addressesOfReplacedApps
-            || !stillFenced.isEmpty && stillFenced != fencedAddressesOfReplacedApps
         let networkChange = hasChanged || network == nil || isRouteOver ? configureNetwork() : nil
         if let listing = containers.startListing(now) { effects.append(.listContainers(listing)) }
         setTimer()
@@ -161,35 +158,6 @@ public struct MigratorMachine: StateMachine {
         synchronous.update(new, now)
     }
 
-    /// Of the apps that have failed over, and may still run here. The chain may hold their successors no longer, but
-    /// these must confirm no write until they are paused.
-    private var addressesOfReplacedApps: [IPv4Address] {
-        guard let placement else { return [] }
-        return placement.apps.filter { app in
-            guard app.defaultProtection != nil, app.node != placement.here, app.move?.to != placement.here else {
-                return false
-            }
-            return !containers.isKnown
-                || containers.containers(of: app.specification.name).contains { $0.state == .running }
-        }.map(\.address)
-    }
-
-    /// These stay fenced until their containers are paused, also if the block that tells of them ends the fence.
-    private var fencedAddressesOfReplacedApps: [IPv4Address] {
-        guard let fenced = network?.fence?.addresses else { return [] }
-        return replacedApps.compactMap { placedApps[$0]?.address }.filter(fenced.contains).sorted()
-    }
-
-    /// Those with a container that may run here, though the cluster has gone on without it.
-    private var replacedApps: Set<String> {
-        guard let placement else { return [] }
-        let live = containers.all.filter { container in
-            // An operation from before the placement may be starting it.
-            container.state == .running || !container.isSetAside && operations.changesContainers(of: container.app)
-        }
-        return Set(live.filter { context($0.app, placement).isSuperseded($0) }.map(\.app))
-    }
-
     /// - Returns: nil if the network stays as it is.
     private mutating func configureNetwork() -> MigratorEffect? {
         guard let placement else { return nil }
@@ -199,11 +167,6 @@ public struct MigratorMachine: StateMachine {
         new.formerRoutes = formerRoutes.routes
         silenced = addressesOfReplacedApps
         new.heldAddresses = Set(new.heldAddresses + silenced).sorted()
-        stillFenced = fencedAddressesOfReplacedApps
-        if !stillFenced.isEmpty, var fence = new.fence ?? network?.fence {
-            fence.addresses = Set((new.fence?.addresses ?? []) + stillFenced).sorted()
-            new.fence = fence
-        }
         guard new != network else { return nil }
         // The shell writes the names into the containers that are listed.
         if new.names != network?.names { containers.requestListing() }
@@ -229,12 +192,6 @@ public struct MigratorMachine: StateMachine {
         guard let next = times.filter({ $0 > now }).min(), next != timer else { return }
         timer = next
         effects.append(.setTimer(at: next))
-    }
-
-    /// The end of the lease from a block, once no container runs here that the cluster has gone on without.
-    public func provenLease(at now: Int64) -> Int64? {
-        guard placement != nil, containers.isKnown, lease.isValid(at: now), replacedApps.isEmpty else { return nil }
-        return lease.pauseAt
     }
 
     /// Whether an app waits for a default standby, and no quorum ends that.

@@ -54,6 +54,15 @@ struct OperationSchedule: Sendable {
         copiesBesideMoves.count + running.values.count { if case .copy = $0.operation { true } else { false } }
     }
 
+    /// Whether the app's operation makes a container run.
+    func isStarting(_ app: String) -> Bool {
+        switch running[app]?.operation {
+        case .start, .startNewVersion, .switchVersion, .startFromCopy, .restart, .unpause, .takeBack, .resume, .restore:
+            true
+        default: false
+        }
+    }
+
     /// Whether the app's operation may start, stop or resume a container, other than by a snapshot.
     func changesContainers(of app: String) -> Bool {
         switch running[app]?.operation {

@@ -52,8 +52,9 @@ struct SiteSimulationTests {
     /// In seed 200274 an app is about to return from a device that is cut off before it has confirmed its fence.
     /// In seed 200354 a device learns that an app was replaced while it is restarting that app.
     /// In seed 200454 the blocks that tell a device of replaced apps also end its fence.
+    /// In seed 205332 its migrator was down meanwhile, and doesn't know of that fence.
     @Test func sitesWithoutLabelsLoseNoWriteAndAreHeardOnce() {
-        let outcomes = [4, 5, 10, 26, 30, 32, 144, 200_274, 200_354, 200_454].map {
+        let outcomes = [4, 5, 10, 26, 30, 32, 144, 200_274, 200_354, 200_454, 205_332].map {
             SimulatedSite(seed: $0, options: SimulatedSite.Options().withDefaults()).run()
         }
         #expect(outcomes.flatMap(\.violations) == [])

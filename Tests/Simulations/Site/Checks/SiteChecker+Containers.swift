@@ -7,7 +7,7 @@ extension SiteChecker {
 
     /// No app runs twice in one incarnation, nor at both ends of a move.
     ///
-    /// An older copy on a device that was cut off may run until that device learns of the newer one, unless the app must never run
+    /// A replaced copy on a device that was cut off may run until that device learns of the other one, unless the app must never run
     /// twice.
     func checkCopies(of app: String) {
         let running = site.devices.flatMap { device in
@@ -19,7 +19,9 @@ extension SiteChecker {
                 let (old, new) = a.0 < b.0 ? (a, b) : (b, a)
                 let isMove = movedIncarnations[AppIncarnation(app: app, incarnation: new.0)] == old.0
                 if isMove, isBeyondReach(new.1), hasStayed(app, as: old.0) { continue }
-                guard old.0 == new.0 || isMove || mustRunOnce(app, old.0, on: old.1) else { continue }
+                // An app can return to its earlier instance.
+                let replaced = hasStayed(app, as: old.0) ? new : old
+                guard old.0 == new.0 || isMove || mustRunOnce(app, replaced.0, on: replaced.1) else { continue }
                 report("\(app) runs twice: incarnation \(old.0) on \(old.1.name) and \(new.0) on \(new.1.name)")
             }
         }

@@ -56,7 +56,7 @@ extension SiteChecker {
         for app in state.apps.values where app.specification.volumes.isEmpty && app.specification.isolated == .run {
             let name = app.specification.name
             let heard = site.devices.filter { device in
-                device.fence.letsPass(app.address)
+                device.fence.letsPass(app.address) && !device.fence.holds(app.address)
                     && device.docker.containers(of: name).contains {
                         $0.state == .running
                             && confirmedIncarnations.contains(AppIncarnation(app: name, incarnation: $0.incarnation))
