@@ -8,6 +8,7 @@ from emulated_site import wait_until
 from fixture import cluster, where
 from project_backups import exchanges
 from restic_backups import fails, inside
+from self_care import close_window
 from site_address import ECHO, IMAGE, SERVER, ask, load, set_address, with_outside_host
 
 #: Converts the database and its own files. Version 9 fails between the two.
@@ -275,6 +276,7 @@ def private_registry(site, outside):
         commit = f"docker commit -c 'ENV VERSION={version}' $(docker create servers:1 true) {name}"
         shell(outside, f"{commit}; docker push {name}")
 
+    close_window(site)
     publish(1)
     service = {
         "image": f"{registry}/shop",

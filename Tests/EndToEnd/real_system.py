@@ -13,7 +13,7 @@ import install
 import pytest
 from emulated_site import LAB, SERVICES, Device, Site, images_archive, wait_until
 from fixture import where
-from self_care import PACKAGES, is_calm, lasting_clients, open_window, rebooting
+from self_care import PACKAGES, close_window, is_calm, lasting_clients, open_window, rebooting
 from site_address import holder, up
 from web_names import get, web
 
@@ -81,6 +81,7 @@ def found_site(site, address):
     copy_to(first, images_archive("installer"))
     assert "in firewalld" in sh(first, f"sh /root/poise.run --yes --address {address}")
     assert "The firewall lets" in sh(first, "sh /root/poise.run --check")
+    close_window(site)
     for device, maintenance in ((site["pi2"], "yes"), (site["pi3"], "ordered")):
         line = first.poise("invite", device.name).stdout.splitlines()[-1]
         sh(device, line.replace("| sudo sh", f"| POISE_MAINTENANCE={maintenance} sh -s -- --yes"))

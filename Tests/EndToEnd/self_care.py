@@ -58,6 +58,12 @@ call("PUT", base + "manifests/latest", json.dumps(manifest).encode(), answer.hea
 """
 
 
+def close_window(site):
+    """The usual window is open at night. A device would then update by itself before a test is ready, and not again that day."""
+    hour = (time.gmtime().tm_hour + 12) % 24
+    site["pi1"].poise("configure", "--window", f"{hour:02}:00-{hour:02}:01")
+
+
 def open_window(site):
     site["pi1"].poise("configure", "--window", "00:00-00:00")
 
@@ -87,6 +93,7 @@ def images_update_themselves(site, outside):
     def is_told(words):
         wait_until("doctor says so", lambda: words in first.poise("doctor", check=False).stdout)
 
+    close_window(site)
     publish(1)
     up(site, "--on", "pi2", wiki={"image": image, "init": True, "restart": "always", "volumes": ["data:/data"], "labels": {"poise.update": "nightly"}})
     inside(site, "wiki", "echo first >/data/page")
@@ -330,6 +337,7 @@ echo POISE_MAINTENANCE=yes >>/etc/poise/.env
 def systems_update_themselves(site, _):
     """A device installs its updates, those of Docker only while it is drained. One that does not come back stops all, with a problem"""
     first, device = site["pi1"], site["pi2"]
+    close_window(site)
     device.exec("sh", "-ec", PACKAGES)
     device.install(3, POISE_MAINTENANCE="yes")
     with rebooting(site) as restarted:
