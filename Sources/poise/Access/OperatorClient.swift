@@ -113,6 +113,13 @@ struct OperatorClient {
 }
 
 extension SiteClient {
+    /// Whether this device hears enough voters for a block.
+    func hasQuorum() async throws -> Bool {
+        let voters = try await nodes().filter { $0.voter != false }
+        let quorum = Quorum(members: voters.count, rule: try await head().parameters.quorum)
+        return voters.count(where: \.reachable) >= quorum.votes
+    }
+
     /// A command may come right after a boot, while planner reads its chain or doesn't listen yet.
     func headAfterStart() async throws -> ChainHead {
         let start = ContinuousClock.now

@@ -58,8 +58,8 @@ struct AppsCommand: AsyncParsableCommand {
         let apps = try await AppSelection.apps(
             named: names, among: everything.filter { project == nil || $0.project == project }, planner
         ).filter { status.isEmpty || status.contains($0.containerStatus) }
-        if let nodes = try? await planner.nodes(), nodes.count(where: \.reachable) * 2 <= nodes.count, nodes.count > 1 {
-            Terminal.note("this device reaches no majority of the cluster, so its list may be out of date")
+        if (try? await planner.hasQuorum()) == false {
+            Terminal.note("this device reaches too few others for a quorum, so its list may be out of date")
         }
         guard !output.isJSON else { return print(try JSON.pretty(apps)) }
         let shown = apps.filter {

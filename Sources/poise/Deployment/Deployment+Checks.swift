@@ -49,17 +49,8 @@ extension Deployment {
             let renewed = content.apps.filter { changed.contains($0.name) }
             _ = try await SiteData(client.planner).anonymousRecords(of: renewed, client.planner)
         }
-        guard adopt, try await !client.hasQuorum() else { return }
+        guard adopt, try await !client.planner.hasQuorum() else { return }
         throw InputError("too few devices answer, so the cluster can't start apps", "see `poise doctor`")
-    }
-}
-
-extension OperatorClient {
-    /// Whether this device hears enough voters for a block.
-    func hasQuorum() async throws -> Bool {
-        let voters = try await planner.nodes().filter { $0.voter != false }
-        let quorum = Quorum(members: voters.count, rule: try await head().parameters.quorum)
-        return voters.count(where: \.reachable) >= quorum.votes
     }
 }
 

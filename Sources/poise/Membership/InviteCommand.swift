@@ -119,7 +119,7 @@ struct InviteCommand: StagedCommand {
         let head = try await client.head()
         let nodes: [NodeStatus] = try await client.planner.nodes()
         guard let old = nodes.first(where: { $0.name == name }) else { return }
-        let hasQuorum = try await client.hasQuorum()
+        let hasQuorum = try await client.planner.hasQuorum()
         // With a quorum, the chain knows also of a device that this one can't reach.
         guard !old.reachable, old.absent || !hasQuorum else {
             throw InputError(
