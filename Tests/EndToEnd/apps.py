@@ -134,13 +134,16 @@ def constrained(site):
     row = site.apps()["lost"]
     assert row["phase"] == "pending" and "no present device may run it: pi" in row["reason"], row
     assert "it has no label roof" in row["reason"], row
+    waiting = compose(lost=counter(9904, deploy=roof), later=counter(9907, depends_on=["lost"]))
+    told = first.poise("up", "-", "--timeout", "3600", stdin=waiting, check=False)
+    assert told.returncode == 1 and "no device may run lost" in told.stderr and "later can't start" in told.stderr, told
     try:
         site.submit(first, compose(elsewhere=counter(9906, labels={"poise.pin": "pi3"})), on="pi1")
     except CommandFailed as error:
         assert "its name is pi1, not pi3" in error.output, error.output
     else:
         raise AssertionError("a first device that contradicts the pin was accepted")
-    remove(site, *bound, "lost", "free")
+    remove(site, *bound, "later", "lost", "free")
     upstairs.install(site.count)
 
 

@@ -63,6 +63,18 @@ package struct SiteClient: Sendable {
 
     package func head() async throws -> ChainHead { try await get("/chain/head") }
 
+    /// Returns as soon as this device has a later block, and at the latest after the limit.
+    package func awaitBlock(after height: UInt64, atMost limit: Duration = .seconds(1)) async throws {
+        let request = ClientRequest("GET", .unix(planner.socket), "/commits", timeout: limit)
+        do {
+            for try await line in try await planner.client.stream(request).successful().lines() {
+                if try JSON.decode(Commit.self, from: line).height > height { return }
+            }
+        } catch is HTTPClientError {
+            // The caller's next request tells whether planner is gone.
+        }
+    }
+
     /// - Parameter height: of the first one; nil for the newest blocks.
     package func blocks(from height: Int?, limit: Int) async throws -> [BlockSummary] {
         try await get("/chain/blocks?limit=\(limit)" + (height.map { "&from=\($0)" } ?? ""))

@@ -126,13 +126,14 @@ struct WaitCommand: AsyncParsableCommand {
 
     private func firstToEnd(of names: [String], _ planner: SiteClient) async throws -> AppStatus {
         while true {
+            let height = try await planner.head().height
             let apps = try await planner.apps().filter { names.contains($0.name) }
             let ended = apps.first { !$0.isWanted && $0.isStopping != true || $0.condition?.isCrash == true }
             if let ended { return ended }
             if let removed = names.first(where: { name in !apps.contains { $0.name == name } }) {
                 throw InputError("\(removed) was removed", "`poise events --since 1h \(removed)` shows when")
             }
-            try await Task.sleep(for: .milliseconds(500))
+            try await planner.awaitBlock(after: height)
         }
     }
 

@@ -6,7 +6,6 @@ import Transport
 
 /// Submits apps and shows on standard error what happens until they run.
 struct SubmissionProgress {
-    private static let pollInterval = Duration.milliseconds(300)
     /// Without news for this long, it shows what planner's health says.
     private static let quietTime = Duration.seconds(4)
     private static let repeatAfter = Duration.seconds(15)
@@ -107,6 +106,7 @@ struct SubmissionProgress {
         var lastNews = ContinuousClock.now
         var shownReason = (text: "", at: ContinuousClock.now)
         while true {
+            let height = try await client.planner.head().height
             let apps = try await apps()
             for app in apps {
                 let line = Self.line(app)
@@ -120,17 +120,11 @@ struct SubmissionProgress {
             if waiting.isEmpty { return }
             let spent = try await ContinuousClock().measure(meanwhile)
             if spent > Self.quietTime { timeout += spent }
-            let blocked = apps.filter { $0.isBlocked == true }.map(\.name)
-            let retried = apps.filter { $0.isRetrying == true }.map(\.name)
-            if waiting.allSatisfy((blocked + retried).contains) {
-                if !retried.isEmpty {
-                    show("no device could start \(retried.joined(separator: ", ")). The cluster keeps trying")
-                }
-                if !blocked.isEmpty {
-                    show("\(blocked.joined(separator: ", ")) can't start, because what it waits for doesn't work")
-                }
-                return
-            }
+            let isQuiet = .now - lastNews > Self.quietTime
+            var stuck = StuckApps(apps)
+            // A device that has just joined or changed needs a moment to report what it can run.
+            if isQuiet { try await stuck.addUnplaceable(of: apps, client.planner) }
+            if waiting.allSatisfy(stuck.contains) { return stuck.lines.forEach(show) }
             if isTimedOut, open.count == waiting.count, open.allSatisfy(\.isWorking) { return }
             if isTimedOut {
                 return show(
@@ -141,7 +135,7 @@ struct SubmissionProgress {
                     `poise doctor` what may be wrong
                     """)
             }
-            if .now - lastNews > Self.quietTime, let reason = await failedCheck() {
+            if isQuiet, let reason = await failedCheck() {
                 // A reason that differs only in its numbers, such as seconds, is not shown again at once.
                 let text = reason.filter { !$0.isNumber }
                 if text != shownReason.text || .now - shownReason.at > Self.repeatAfter {
@@ -149,7 +143,7 @@ struct SubmissionProgress {
                     shownReason = (text, .now)
                 }
             }
-            try await Task.sleep(for: Self.pollInterval)
+            try await client.planner.awaitBlock(after: height, atMost: watch.nextLook)
         }
     }
 
@@ -159,6 +153,12 @@ struct SubmissionProgress {
         /// an update.
         private var isProven: [String: Bool] = [:]
         private var runsSince: [String: ContinuousClock.Instant] = [:]
+
+        /// The time until the watch of an app ends, or a second if that is sooner.
+        var nextLook: Duration {
+            let ends = runsSince.values.map { $0 + watchTime - .now }.filter { $0 > .zero }
+            return min(ends.min() ?? watchTime, .seconds(1)) + .milliseconds(1)
+        }
 
         mutating func isDecided(_ app: AppStatus, among apps: [AppStatus]) -> Bool {
             if app.isStopped == true { return app.isStopping != true }
