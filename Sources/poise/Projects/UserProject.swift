@@ -1,3 +1,4 @@
+import Compose
 import FoundationEssentials
 import Glibc
 import Transport
@@ -91,6 +92,10 @@ struct UserProject {
     ///
     /// - Parameter isHere: whether the device has the files beside the project's folder too.
     func resolve(isHere: Bool = true) throws -> [UInt8] {
+        // Docker Compose needs many seconds for a file that would be refused afterwards.
+        for path in [file] + choice.files where Files.status(of: path)?.st_size ?? 0 > ComposeFile.byteLimit {
+            throw Failure("\(path) is larger than \(ComposeFile.byteLimit >> 20) MiB: split it into several projects")
+        }
         let (json, profiles) = (["--format", "json"], profilesOfServices)
         let document = try config(json, profiles: profiles).result()
         guard document.succeeded else { throw unreadable }
