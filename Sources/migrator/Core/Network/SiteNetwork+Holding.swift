@@ -62,20 +62,22 @@ extension SiteNetwork {
         """
     }
 
-    /// The arguments of calls of `ip xfrm policy` that block the unmarked packets of these apps, and of no others.
+    /// The inputs of calls of `ip -batch -` that block the unmarked packets of these apps, and of no others.
     ///
     /// - Parameter existing: the output of `ip xfrm policy list` for Poise's policies.
-    public static func blockingCommands(for addresses: [IPv4Address], existing: String) -> [[String]] {
+    public static func blockingCommands(for addresses: [IPv4Address], existing: String) -> [String] {
         let words = existing.split(whereSeparator: \.isWhitespace)
         func values(of key: Substring) -> [Substring] { zip(words, words.dropFirst()).filter { $0.0 == key }.map(\.1) }
         let present = zip(values(of: "src"), values(of: "dir")).map { "src \($0) dir \($1)" }
         let wanted = addresses.flatMap { ["src \($0)/32 dir in", "src \($0)/32 dir fwd"] }
         let additions = wanted.filter { !present.contains($0) }.map {
-            "update \($0) mark 0 mask 0xffffffff action block"
+            "xfrm policy update \($0) mark 0 mask 0xffffffff action block priority \(releaseMark)\n"
         }
-        // `delete` can't name the mark 0.
-        let deletions = present.filter { !wanted.contains($0) }.map { "deleteall \($0)" }
-        return (additions + deletions).map { "\($0) priority \(releaseMark)".split(separator: " ").map(String.init) }
+        // `delete` can't name the mark 0, and `deleteall` ends a batch.
+        let deletions = present.filter { !wanted.contains($0) }.map {
+            "xfrm policy deleteall \($0) priority \(releaseMark)\n"
+        }
+        return (additions.isEmpty ? [] : [additions.joined()]) + deletions
     }
 }
 

@@ -118,14 +118,14 @@ struct HeldPackets: NetworkObject {
     }
 
     private func block(_ addresses: [IPv4Address]) throws {
-        let policy = ["ip", "xfrm", "policy"]
-        guard let existing = try? SystemProgram.run(policy + ["list", "priority", "\(SiteNetwork.releaseMark)"]) else {
+        let list = ["ip", "xfrm", "policy", "list", "priority", "\(SiteNetwork.releaseMark)"]
+        guard let existing = try? SystemProgram.run(list) else {
             if addresses.isEmpty { return }
             return Logger(label: "network").warning(
                 "`nft flush ruleset` would let held packets pass, because the kernel lacks the module xfrm_user")
         }
-        for command in SiteNetwork.blockingCommands(for: addresses, existing: existing) {
-            try SystemProgram.run(policy + command)
+        for commands in SiteNetwork.blockingCommands(for: addresses, existing: existing) {
+            try SystemProgram.run("ip", "-batch", "-", input: commands)
         }
     }
 

@@ -71,7 +71,7 @@ import Testing
             "src \($0)/32 dst 0.0.0.0/0 \n\tdir in action block priority 7703 ptype main \n\tmark 0/0xffffffff \n"
         }
         let commands = SiteNetwork.blockingCommands(for: [IPv4Address(0x0A63_0002)], existing: existing.joined())
-        let beginnings = commands.map { $0.prefix(5).joined(separator: " ") }
+        let beginnings = commands.map { $0.split(separator: " ")[2..<7].joined(separator: " ") }
         #expect(beginnings == ["update src 10.99.0.2/32 dir fwd", "deleteall src 10.99.0.3/32 dir in"])
     }
 
