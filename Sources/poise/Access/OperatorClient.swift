@@ -88,11 +88,15 @@ struct OperatorClient {
             "start the installer of that version on this device again, or use another device")
     }
 
-    /// Removes these apps, one order for each.
+    /// Removes all of these apps or none. A cluster that is not upgraded yet needs an order for each.
     ///
     /// - Parameter removed: is told each name.
     func remove(_ names: [String], removed: (String) -> Void = { _ in }) async throws {
         let head = try await head()
+        if !names.isEmpty, SiteFormat.supports(.jointRemovals, in: head.format ?? SiteFormat.first) {
+            try await sendAfterMove(.removeTogether(apps: names), for: head)
+            return names.forEach(removed)
+        }
         for name in names {
             try await sendAfterMove(.remove(app: name), for: head)
             removed(name)

@@ -42,6 +42,8 @@ public struct Order: ByteCodable, Hashable {
         case care(CareOrder)
         /// Replaces the list of the operator's keys. Since format 4.
         case operators(OperatorKeys)
+        /// Removes those of these apps that exist, or none if one can't be removed now. Their volumes stay. Since format 6.
+        case removeTogether(apps: [String])
     }
 
     /// Whose numbers an order's sequence is one of. The chain remembers the used ones of each series.
@@ -116,6 +118,7 @@ extension Order.Action {
         case .restart, .delegate, .alert, .update: 2
         case .replace, .run, .address: 3
         case .operators: 4
+        case .removeTogether: SiteFormat.Feature.jointRemovals.format
         case .care(let order): order.format
         case .data(let order): order.format
         }
@@ -130,7 +133,8 @@ extension Order.Action {
         case .restart, .run(.restart, _, _): .restart
         case .run(.stop, _, _), .run(.start, _, _): .stop
         case .update: .update
-        case .submit, .remove, .dismiss, .configure, .delegate, .alert, .data, .replace, .address, .care, .operators:
+        case .submit, .remove, .dismiss, .configure, .delegate, .alert, .data, .replace, .address, .care, .operators,
+            .removeTogether:
             nil
         }
     }
@@ -175,6 +179,9 @@ extension Order.Action {
             writer.optional(address)
         case .care(let order): writer.values(UInt8(18), order)
         case .operators(let keys): writer.values(UInt8(19), keys)
+        case .removeTogether(let apps):
+            writer.integer(UInt8(20))
+            writer.texts(apps)
         }
     }
 
@@ -198,15 +205,20 @@ extension Order.Action {
         case 15: self = .replace(try reader.value())
         case 16:
             self = .run(
-                try reader.named("what is done with apps"),
-                apps: try reader.texts(
-                    "the apps of an order", limit: DataOrder.limit, each: AppSpecification.nameLimit),
+                try reader.named("what is done with apps"), apps: try reader.appsOfOrder(),
                 timeout: try reader.optional())
         case 17: self = .address(try reader.optional())
         case 18: self = .care(try reader.value())
         case 19: self = .operators(try reader.value())
+        case 20: self = .removeTogether(apps: try reader.appsOfOrder())
         default: return nil
         }
+    }
+}
+
+extension ByteReader {
+    fileprivate mutating func appsOfOrder() throws -> [String] {
+        try texts("the apps of an order", limit: DataOrder.limit, each: AppSpecification.nameLimit)
     }
 }
 

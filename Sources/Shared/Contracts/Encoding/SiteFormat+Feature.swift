@@ -171,4 +171,6 @@ extension SiteFormat.Feature {
     public static let platforms = Self(since: 6)
     /// The chain notes the restarts of devices that no shutdown has announced.
     public static let outages = Self(since: 6)
+    /// ``Order/Action/removeTogether(apps:)``.
+    public static let jointRemovals = Self(since: 6)
 }

@@ -91,8 +91,11 @@ struct Places: ByteCodable {
                 return changes(by: receipt, here) + (loss ?? [])
             }
         case .order(let signed):
-            if case .remove(let app, _) = signed.order.action { (apps[app], copies[app]) = (nil, nil) }
             let rule = signed.order.action.rule
+            switch signed.order.action {
+            case .remove, .removeTogether: for app in rule.apps { (apps[app], copies[app]) = (nil, nil) }
+            default: break
+            }
             if let verb = rule.verb { return rule.apps.map { ($0, "ordered: \(verb) \($0)") } }
             return [(rule.apps.first ?? rule.node.map(name) ?? "", "ordered: \(rule.describe(name))")]
         case .join(let join): return [(join.member.name, "\(join.member.name) has joined the cluster")]

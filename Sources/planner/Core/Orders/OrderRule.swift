@@ -52,6 +52,7 @@ extension Order.Action {
         switch self {
         case .submit(let apps): .submit(apps)
         case .remove(let app, let volumes): .remove(app, volumes: volumes)
+        case .removeTogether(let apps): .remove(apps)
         case .move(let app, let node, let restarts): .move(app, to: node, restarts: restarts)
         case .run(let verb, let apps, let timeout): .run(verb, apps, timeout: timeout)
         case .restart(let app): .restart(app)
@@ -100,6 +101,17 @@ extension OrderRule {
                 state.keepVolumes(of: app, isDiscarding: volumes)
                 state.apps[name] = nil
             })
+    }
+
+    fileprivate static func remove(_ names: [String]) -> Self {
+        Self(
+            stage: .removals, apps: names, verb: "remove", describe: { _ in "remove \(names.joined(separator: ", "))" },
+            check: { state throws(Refusal) in
+                let existing = names.filter { state.apps[$0] != nil }
+                guard !existing.isEmpty else { throw Refusal(.unknownApp, names.first ?? "") }
+                for name in existing { try remove(name, volumes: false).check(state) }
+            },
+            apply: { state in for name in names { remove(name, volumes: false).apply(&state) } })
     }
 
     fileprivate static func move(_ app: String, to node: NodeID?, restarts: Bool) -> Self {

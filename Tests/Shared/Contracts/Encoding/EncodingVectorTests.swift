@@ -207,6 +207,8 @@ import Testing
                 genesis: genesis.hash, series: .operator, sequence: 17, action: .undrain(node)),
             "order, address": Order(
                 genesis: genesis.hash, sequence: 19, action: .address(IPv4Address("192.168.7.100"))),
+            "order, remove together": Order(
+                genesis: genesis.hash, sequence: 23, action: .removeTogether(apps: ["db", "web"])),
             "order, rollback": Order(
                 genesis: genesis.hash, sequence: 20, action: .care(.rollBack(app: "web", withData: true))),
             "order, operator keys": Order(

@@ -54,6 +54,18 @@ import Testing
         #expect(chain.state.apps["b"] == nil && chain.place("a") == 1 && chain.place("c") == 1)
     }
 
+    @Test func severalAreRemovedAllOrNone() throws {
+        var chain = try site()
+        let removal = Order.Action.removeTogether(apps: ["d", "gone", "a", "b", "c"])
+        try chain.perform(.move(app: "a", to: chain.id(1)))
+        #expect(#expect(throws: Refusal.self) { try removal.rule.check(chain.state) }?.reason == .appMoving)
+        try chain.send(receipt(.running, of: "a", chain), by: chain.id(1))
+        try chain.perform(removal)
+        #expect(chain.state.apps.names.isEmpty)
+        #expect(chain.state.dataStatuses.count { $0.name.kind == .volume && !$0.isLost } == 2)
+        #expect(#expect(throws: Refusal.self) { try removal.rule.check(chain.state) }?.reason == .unknownApp)
+    }
+
     @Test func aDrainTakesThemAll() throws {
         var chain = try site()
         try chain.perform(.drain(chain.id(0)))
