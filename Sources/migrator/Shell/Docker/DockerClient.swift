@@ -204,8 +204,16 @@ struct DockerClient: Sendable {
 
     /// One line for each event of a container.
     func events() async throws -> Lines {
-        let filters =
-            #"{"type":["container"],"event":["start","die","stop","oom","pause","unpause","destroy","rename","health_status"]}"#
+        try await events(
+            matching:
+                #"{"type":["container"],"event":["start","die","stop","oom","pause","unpause","destroy","rename","health_status"]}"#
+        )
+    }
+
+    /// A line whenever an image comes, goes or gets another name.
+    func imageEvents() async throws -> Lines { try await events(matching: #"{"type":["image"]}"#) }
+
+    private func events(matching filters: String) async throws -> Lines {
         let request = ClientRequest(
             "GET", .unix(socket), try await api.path("/events?filters=\(ClientRequest.escaped(filters))"), timeout: nil)
         return try await client.stream(request).successful().lines()

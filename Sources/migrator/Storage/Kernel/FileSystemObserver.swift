@@ -164,6 +164,8 @@ final class FileSystemObserver: Sendable {
         }
         var entries: [(file: InodeHandle, name: [UInt8]?)] = []
         let hasAllNames = state.names?.drain { entries.append(($0, $1)) } ?? false
+        // Each packet of each app comes here, and there is a log for each folder.
+        if changes.isEmpty, entries.isEmpty, hasAllNames, all.isComplete, followed.isComplete { return }
         let time = MonotonicClock.nowMilliseconds()
         updateLogs(&state) { log in
             if !hasAllNames { log.loseNames() }

@@ -208,8 +208,9 @@ private final class GroupReplicator: @unchecked Sendable {
                 passes.withLock { $0.begun += 1 }
                 let hasPassed = try passPackets(of: group)
                 if hasPassed { passes.withLock { $0.done = $0.begun } }
-                wait(
-                    hasPassed ? (group.holdsPackets ? Self.quietInterval : -1) : Self.retryDelay, forPackets: hasPassed)
+                // All groups look at the same moment, and so share one wake-up of the device.
+                let untilLook = Self.quietInterval - Int32(MonotonicClock.nowMilliseconds() % Int64(Self.quietInterval))
+                wait(hasPassed ? (group.holdsPackets ? untilLook : -1) : Self.retryDelay, forPackets: hasPassed)
             } catch {
                 tell(.behind(since: began, reason: "\(error)"), group)
                 wait(4 * Self.retryDelay, forPackets: false)

@@ -93,45 +93,6 @@ struct RoundRoutes: Sendable {
     private func write(_ app: String) async { try? await store.writeRounds(of: app) }
 }
 
-/// Notices that a synchronous standby lacks an image of its app, as after `docker image prune`. It could not take over
-/// then, so it confirms no round. The snapshot that follows brings the image.
-final class StandbyImages: Sendable {
-    private static let interval = Duration.seconds(5)
-
-    private let images: ImageProvider
-    private let placements: PlacementReader
-    private let lacking = Mutex<Set<String>>([])
-
-    init(_ images: ImageProvider, _ placements: PlacementReader) {
-        self.images = images
-        self.placements = placements
-    }
-
-    func run() async throws {
-        while true {
-            try await waitForNextCheck(in: Self.interval)
-            try? await update()
-        }
-    }
-
-    /// It asks Docker only if the image was missing.
-    func check(_ app: String) async throws {
-        guard lacking.withLock({ $0.contains(app) }) else { return }
-        try await update()
-        if lacking.withLock({ $0.contains(app) }) { throw Problem(409, "refused", "it lacks the app's image") }
-    }
-
-    private func update() async throws {
-        let placement = try await placements.current()
-        var found: Set<String> = []
-        // Until a new version runs, a failover goes back to the earlier one.
-        for placed in placement.apps where placed.running && placed.synchronousStandby?.node == placement.here {
-            if try await !images.hasImages(of: placed.specification) { found.insert(placed.specification.name) }
-        }
-        lacking.withLock { [found] in $0 = found }
-    }
-}
-
 extension ReplicaStore {
     static let outOfStep = Problem(409, "unknown-copy", "its standby doesn't have the state that the changes continue")
 
