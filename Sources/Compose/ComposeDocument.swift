@@ -7,6 +7,7 @@ package struct ComposeDocument: Encodable {
         var cap_drop: [String]?
         var command: [String]?
         var configs: [File]?
+        var container_name: String?
         var cpu_shares: Int?
         var cpus: Double?
         var depends_on: [String: Dependency]?
@@ -167,6 +168,7 @@ extension ComposeDocument.Service {
         environment = app.environment.mapValues(escaped).ifAny
         labels = Self.labels(of: app).mapValues(escaped).ifAny
         configs = files.ifAny
+        container_name = app.labels[AppSpecification.containerNameLabel]
         cpus = app.cpuMillicores.map { Double($0) / 1_000 }
         mem_limit = app.memoryBytes.map(String.init)
         mem_reservation = options.requests.memoryBytes.ifSet.map(String.init)
@@ -224,7 +226,7 @@ extension ComposeDocument.Service {
     private static func labels(of app: AppSpecification) -> [String: String] {
         let derived = [
             AppSpecification.projectLabel, AppSpecification.fullNameLabel, AppSpecification.externalVolumesLabel,
-            AppSpecification.anonymousVolumesLabel,
+            AppSpecification.anonymousVolumesLabel, AppSpecification.containerNameLabel,
         ]
         var labels = app.labels.filter { !derived.contains($0.key) }
         if app.move != .live || app.options.insistsOnLiveMoves == true { labels["poise.move"] = app.move.rawValue }

@@ -36,8 +36,8 @@ extension ComposeFile.Content {
         let permission = isAllowed ? "" : ", and \(mount.source) to POISE_PATHS of a device"
         warnings.append(
             """
-            service `\(app.service)`: instead of Docker's socket it gets one that only shows the names, labels and \
-            addresses of the cluster's apps: if it needs more, such as logs, add the label `\(label): \
+            service `\(app.service)`: instead of Docker's socket it gets one that only shows the cluster's apps, \
+            with their logs and statistics: if it needs more, add the label `\(label): \
             device`\(permission)
             """)
     }

@@ -62,7 +62,11 @@ extension ComposeService {
     ]
 
     private static let placeKeys: [String: Reader] = [
-        "container_name": { if let name = $0.section.text($1.value, $1.key) { $0.addAlias(name) } },
+        "container_name": {
+            guard let name = $0.section.text($1.value, $1.key) else { return }
+            $0.app.labels[AppSpecification.containerNameLabel] = name
+            $0.addAlias(name)
+        },
         "deploy": { $0.deploy($1.value) },
         "dns": texts(\.options.nameServers),
         "extra_hosts": { $0.hosts($1.value) },

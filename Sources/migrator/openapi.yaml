@@ -298,6 +298,7 @@ paths:
       parameters:
         - { $ref: "#/components/parameters/Node" }
         - { name: usage, in: query, description: "Whether to measure them, which takes two seconds.", schema: { type: boolean, default: false } }
+        - { name: ending, in: query, description: "Apps, with commas between them. The answer waits until their containers have ended, for two seconds at most.", schema: { type: string } }
       responses:
         "200":
           description: Sizes are in bytes.
@@ -673,6 +674,34 @@ paths:
           description: Such as `80/tcp`.
           content: { application/json: { schema: { type: array, items: { type: string } } } }
         "404": { $ref: "#/components/responses/Unknown" }
+  /apps/{app}/statistics:
+    servers: *network
+    parameters: [{ $ref: "#/components/parameters/App" }]
+    get:
+      summary: What the container of an app on this device uses. It takes two seconds.
+      responses:
+        "200":
+          description: The figures on CPU, memory, disks, processes and network, as in Docker's `/containers/{id}/stats`.
+          content: { application/json: { schema: { type: object } } }
+        "404": { $ref: "#/components/responses/Unknown" }
+  /containers/states:
+    servers: *network
+    get:
+      summary: The states of this device's containers, for the view of Docker's socket.
+      responses:
+        "200":
+          description: By the names of their apps.
+          content:
+            application/json:
+              schema:
+                type: object
+                additionalProperties:
+                  type: object
+                  required: [created, status]
+                  properties:
+                    created: { type: integer, description: Seconds since 1970. }
+                    status: { type: string, description: "Docker's words, such as `Up 5 minutes`." }
+                    exitCode: { type: integer, description: Only if it has ended. }
   /handoffs:
     servers: *network
     post:

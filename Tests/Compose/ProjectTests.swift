@@ -65,6 +65,7 @@ import Testing
         let (web, database) = (content.apps[0], content.apps[1])
         #expect(content.apps.map(\.name) == ["web.shop", "db.shop"] && content.warnings == [])
         #expect(web.aliases == ["shop-web", "www"] && database.aliases == ["database"])
+        #expect(web.labels[AppSpecification.containerNameLabel] == "shop-web")
         #expect(web.dependencies == [AppDependency(app: "db.shop", condition: .healthy, restarts: true)])
         #expect(database.volumes.map(\.source) == ["shop_data", "other"])
         #expect(

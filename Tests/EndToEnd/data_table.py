@@ -151,7 +151,7 @@ class Table:
     def heal(self):
         self.shell("rm -f /root/recorder/crashing-*")
 
-    def check(self, operation, states=STATES, start="poise start"):
+    def check(self, operation, states=STATES, start="poise start --wait"):
         self.heal()
         self.shell("cd /root/recorder; rm -f told-*; touch " + " ".join(f"ask-{state}" for state in states))
         self.shell(f"{start} {' '.join(state for state in states if state in ('stopped', 'job'))}")

@@ -20,7 +20,7 @@ JOBS = int(os.environ.get("JOBS", "5"))
 #: Docker Compose never asks, and the last writer wins. --yes gives Poise the same word of the user.
 TOOLS = {
     "compose": 'X() { (cd "$SIDE$1"; shift; docker compose --progress quiet "$@"); }',
-    "poise": 'X() { (cd "$SIDE$1"; shift; case $1 in up | start | restart) poise "$@" --yes >&2 ;; exec | run) poise "$@" ;; *) poise "$@" >&2 ;; esac); }',
+    "poise": 'X() { (cd "$SIDE$1"; shift; case $1 in up | start | restart) poise "$@" --yes --wait >&2 ;; exec | run) poise "$@" ;; *) poise "$@" >&2 ;; esac); }',
 }
 RUNS = itertools.count()
 

@@ -175,7 +175,7 @@ def drain_takes_resting_data(site):
     staying = json.loads(first.poise("drain", "pi2", "--json").stdout)["stayingData"]
     assert [entry["apps"] for entry in staying] == [["pinned.home"]], staying
     with without_power(site, site["pi2"]):
-        first.poise("start", "game", "export")
+        first.poise("start", "--wait", "game", "export")
         assert inside(site, "game", "cat /data/log") == "run\nrun"
         wait_until(
             "the job has run again",

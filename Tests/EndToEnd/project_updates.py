@@ -184,7 +184,7 @@ def small_folders_come_and_go(site):
     inside(site, "album", "echo june | tee /settings.ini >/data/note")
     first.poise("stop", "album")
     first.poise("drain", "pi2")
-    first.poise("start", "album")
+    first.poise("start", "--wait", "album")
     assert where(site, "album.home") == "pi1" and inside(site, "album", "cat /settings.ini") == "june"
     first.poise("undrain", "pi2")
     first.poise("move", "album", "pi2")
@@ -215,7 +215,7 @@ def folders_come_and_go(site):
     assert "without a restart" in told and inside(site, "vault", "cat /films/two /data/added /data/note") == "new\nnew\njune"
     first.poise("move", "vault", "pi2")
     first.poise("stop", "vault")
-    first.poise("start", "vault")
+    first.poise("start", "--wait", "vault")
     shell(first, "poise adopt --back safe")
     back = "cd /root/safe; cmp data/db films/one; docker compose exec -T vault cat /data/note /settings.ini"
     assert shell(first, back).stdout == "june\njune\n"

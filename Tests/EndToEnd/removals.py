@@ -94,4 +94,23 @@ def deletion_reaches_every_device(site):
     wait_until("nothing of the app is left", lambda: not holders("later") + holders("wedding"), every=3)
 
 
-TESTS = [down_as_docker_compose, deletion_reaches_every_device]
+@fixture.cluster(count=3)
+def up_and_down_at_once(site):
+    """Whichever of `up` and `down` comes last, the project runs whole or is gone, and the other command says that it has lost"""
+    names = [f"app{number}" for number in range(4)]
+    write(site, "race", {name: shell(IDLE, init=True, volumes=[f"{name}:/data"]) for name in names}, volumes=dict.fromkeys(names))
+    for delay in (0, 0.3, 0.6, 1, 2):
+        out(site, "race", "poise up")
+        line = f"(poise up --force-recreate >/tmp/up 2>&1; echo up $?) & sleep {delay}; poise down >/tmp/down 2>&1; echo down $?; wait"
+        statuses = dict(map(str.split, out(site, "race", line).splitlines()))
+        told = {verb: out(site, "race", f"cat /tmp/{verb}") for verb in statuses}
+        left = [app["state"] for app in site.apps().values()]
+        assert left in ([], ["running"] * len(names)), (delay, left, told)
+        assert statuses["up" if left else "down"] == "0", (delay, told)
+        # One that has ended before the other's change has succeeded, too.
+        loser = "down" if left else "up"
+        assert statuses[loser] == "0" or "another command has" in told[loser], (delay, told)
+        assert "did not start within" not in told["up"] and "has not stopped" not in told["down"], (delay, told)
+
+
+TESTS = [down_as_docker_compose, deletion_reaches_every_device, up_and_down_at_once]

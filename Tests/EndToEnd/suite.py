@@ -23,6 +23,7 @@ import damaged_files
 import data_table
 import default_protection
 import deployment
+import docker_view
 import domains
 import elections
 import encryption
@@ -189,6 +190,7 @@ OTHERS = [
     crashes.protected_app,
     *damaged_files.TESTS,
     *data_table.TESTS,
+    *docker_view.TESTS,
     domains.own_domain,
     *elections.TESTS,
     encryption.traffic_is_encrypted,

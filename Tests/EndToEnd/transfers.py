@@ -157,7 +157,7 @@ def bound_file_keeps_its_journal(site):
     wait_until("the data has a standby", lambda: any(copy.get("isOfRest") for copy in status(site, "db")["copies"]))
     site["pi2"].go_dark()
     wait_until("pi2 is absent", lambda: any(node["absent"] for node in site["pi3"].nodes()))
-    shell(site, "poise start db")
+    shell(site, "poise start --wait db")
     assert count() == expected + 1
     home = site[status(site, "db")["node"]]
     shell(site, "poise stop db")

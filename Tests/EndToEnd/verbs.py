@@ -211,6 +211,12 @@ def stops_and_starts(site):
     refused(site, "pair", "poise restart dbb", "did you mean")
     end(site, "pair")
 
+    check = {"test": "test -e /well", "interval": "1s", "retries": 1000}
+    up(site, "ill", {"ill": shell(f"test -e /ran || touch /ran /well; {IDLE}", healthcheck=check)})
+    out(site, "ill", "poise exec ill rm /well; poise restart", timeout=60)
+    assert "did not start within" in sh(site, "ill", "poise restart --wait --wait-timeout 5").stderr
+    out(site, "ill", "poise down")
+
 
 def flags_of_compose(site):
     """`stop -t` and `restart -t` don't wait for stop_grace_period, and the flags that people type for `up`, `ps` and `down` work"""

@@ -217,14 +217,14 @@ def finds_its_own_network(device, app):
 
 
 def real_socket_where_allowed(site):
-    """The same line with `:ro` gives logs and statistics only where POISE_PATHS has the socket."""
+    """The same line with `:ro` gives Docker's own socket only where POISE_PATHS has it."""
     allowing = site["pi2"]
 
     def reader(device):
         return web({"poise.pin": device}, volumes=["/var/run/docker.sock:/var/run/docker.sock:ro"])
 
     def statuses(device, app):
-        paths = ("logs?stdout=1", "stats?stream=0")
+        paths = ("top", "changes")
         return {ask_docker(device, app, f"GET /containers/poise-app-{app}/{path}").split()[1] for path in paths}
 
     assert "POISE_PATHS" in up(site, "watch", early=reader("pi2"))

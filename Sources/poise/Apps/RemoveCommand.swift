@@ -186,10 +186,12 @@ private struct RunningContainers {
     private static let (usualStopTime, delay): (Int64, Int64) = (10, 30)
 
     private let migrator: LocalClient
+    private let planner: SiteClient
+    private let removed: [String]
     private var apps: [(name: String, device: String, stopTime: Int64)] = []
 
     init(of statuses: [AppStatus], _ client: OperatorClient) async throws {
-        migrator = client.migrator
+        (migrator, planner, removed) = (client.migrator, client.planner, statuses.map(\.name))
         let silent = try await client.planner.nodes().filter(\.absent).map(\.name)
         for app in statuses {
             guard let device = app.node, !silent.contains(device) else { continue }
@@ -199,18 +201,32 @@ private struct RunningContainers {
     }
 
     /// A device that doesn't answer is not waited for.
+    ///
+    /// - Throws: ``InputError`` if another command has added one of the apps again.
     func waitUntilEnded() async throws {
         let start = ContinuousClock.now
-        for app in apps {
-            while let all: [ContainerUsage] = try? await migrator.get("/containers?node=\(app.device)"),
-                all.contains(where: { $0.app == app.name && $0.exitCode == nil })
+        for (device, own) in Dictionary(grouping: apps, by: \.device) {
+            let (names, stopTime) = (own.map(\.name), own.map(\.stopTime).max() ?? 0)
+            let path = "/containers?node=\(device)&ending=\(names.joined(separator: ","))"
+            while let all: [ContainerUsage] = try? await migrator.get(path),
+                let running = all.first(where: { names.contains($0.app) && $0.exitCode == nil })
             {
-                guard .now - start < .seconds(app.stopTime + Self.delay) else {
-                    Console.show("warning: \(app.device) has not stopped the container of \(app.name) yet")
+                try await checkRemoval()
+                guard .now - start < .seconds(stopTime + Self.delay) else {
+                    Console.show("warning: \(device) has not stopped the container of \(running.app) yet")
                     break
                 }
-                try await Task.sleep(for: .milliseconds(300))
+                // A device that is not upgraded yet answers at once.
+                try await Task.sleep(for: .milliseconds(100))
             }
         }
+        try await checkRemoval()
+    }
+
+    private func checkRemoval() async throws {
+        let back = try await planner.apps().map(\.name).filter(removed.contains)
+        guard !back.isEmpty else { return }
+        throw InputError(
+            "another command has added \(back.joined(separator: ", ")) again", "`poise events --since 1m` shows when")
     }
 }

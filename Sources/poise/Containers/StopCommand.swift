@@ -29,13 +29,14 @@ struct StartCommand: StagedCommand {
             """)
 
     @OptionGroup var options: RunStateOptions
+    @OptionGroup var start: StartOptions
     @OptionGroup var files: FileChoiceOptions
 
     func prepare(_ invocation: inout Invocation) throws { try invocation.readFolderForEdits() }
 
     func run(_ invocation: Invocation) async throws {
         try await options.bringEdits(before: .start, invocation, files)
-        try await options.order(.start)
+        try await options.order(.start, watches: start.wait)
     }
 }
 
@@ -49,6 +50,7 @@ struct RestartCommand: StagedCommand {
 
     @OptionGroup var options: RunStateOptions
     @OptionGroup var stop: StopOptions
+    @OptionGroup var start: StartOptions
     @Flag(help: "Don't restart the apps that have `restart: true` for these in `depends_on`.") var noDeps = false
     @OptionGroup var files: FileChoiceOptions
 
@@ -56,12 +58,14 @@ struct RestartCommand: StagedCommand {
 
     func run(_ invocation: Invocation) async throws {
         try await options.bringEdits(before: .restart, invocation, files)
-        guard noDeps, try await hasDependents() else { return try await options.order(.restart, timeout: stop.timeout) }
+        guard noDeps, try await hasDependents() else {
+            return try await options.order(.restart, timeout: stop.timeout, watches: start.wait)
+        }
         try await options.checkData(before: .restart)
         // The chain restarts an app's dependents with it, but doesn't stop or start them.
         try await OperatorClient(options.operatorOptions, options.common).changeAsWhole {
             try await options.order(.stop, timeout: stop.timeout)
-            try await options.order(.start)
+            try await options.order(.start, watches: start.wait)
         }
     }
 
@@ -161,24 +165,27 @@ struct StopOptions: ParsableArguments {
     var timeout: UInt16?
 }
 
+struct StartOptions: ParsableArguments {
+    @Flag(help: "Also wait until the apps are healthy, or have run for three seconds if they have no health check.")
+    var wait = false
+}
+
 /// Orders that apps stop or start, and waits until their devices have done it.
 struct RunStateOptions: ParsableArguments {
     @OptionGroup var selection: AppSelection
     @Option(help: ArgumentHelp("How long to wait for an app. The order holds also after that.", valueName: "seconds"))
     var waitTimeout: UInt32 = 300
-    // Docker Compose needs it for what is always so here.
-    @Flag(help: .hidden) var wait = false
     @OptionGroup var operatorOptions: OperatorOptions
     @OptionGroup var common: CommonOptions
 
-    func order(_ verb: RunVerb, timeout: UInt16? = nil) async throws {
+    func order(_ verb: RunVerb, timeout: UInt16? = nil, watches: Bool = false) async throws {
         let client = try OperatorClient(operatorOptions, common)
         _ = try await client.head()
         try await checkData(before: verb)
         let names = Set(try await selection.apps(client.planner).map(\.name)).sorted()
-        guard try await client.order(verb, of: names, timeout: timeout, within: .seconds(waitTimeout)) else {
-            throw ExitCode.failure
-        }
+        let isDone = try await client.order(
+            verb, of: names, timeout: timeout, watches: watches, within: .seconds(waitTimeout))
+        guard isDone else { throw ExitCode.failure }
     }
 
     fileprivate func bringEdits(before verb: RunVerb, _ invocation: Invocation, _ files: FileChoiceOptions) async throws
@@ -214,9 +221,10 @@ struct RunStateOptions: ParsableArguments {
 
 extension OperatorClient {
     /// - Returns: whether all devices have done it.
-    func order(_ verb: RunVerb, of names: [String], timeout: UInt16?, within limit: Duration = .seconds(300))
-        async throws -> Bool
-    {
+    func order(
+        _ verb: RunVerb, of names: [String], timeout: UInt16?, watches: Bool = false,
+        within limit: Duration = .seconds(300)
+    ) async throws -> Bool {
         // The chain knows in which order apps stop, start and restart. With several orders, some would be restarted
         // twice.
         try await sendAfterMove(.run(verb, apps: names, timeout: timeout), for: try await head(), within: limit)
@@ -229,6 +237,6 @@ extension OperatorClient {
         }
         var progress = SubmissionProgress(self, timeout: limit)
         let others = names.filter { name in !stuck.contains { $0.name == name } }
-        return try await progress.wait(for: others) && stuck.isEmpty
+        return try await progress.wait(for: others, watches: watches) && stuck.isEmpty
     }
 }

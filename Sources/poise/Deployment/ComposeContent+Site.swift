@@ -62,12 +62,13 @@ extension ComposeFile.Content {
     mutating func seal(with secret: SiteSecret, _ planner: SiteClient, timeout: Int) async throws {
         let nodes = try await Self.nodes(planner, timeout: timeout)
         let canSeal = nodes.contains { $0.siteFormat >= SiteFormat.Feature.sealedSettings.format }
-        let (commit, anonymous) = (AppSpecification.commitLabel, AppSpecification.anonymousVolumesLabel)
+        let commit = AppSpecification.commitLabel
+        let newLabels = [AppSpecification.anonymousVolumesLabel, AppSpecification.containerNameLabel]
         for (index, app) in apps.enumerated() where app.name != WebProxy.name {
             var present = try await planner.specification(of: app.name)
             present?.labels[commit] = app.labels[commit]
             var asStored = app
-            if present?.labels[anonymous] == nil { asStored.labels[anonymous] = nil }
+            for label in newLabels where present?.labels[label] == nil { asStored.labels[label] = nil }
             if present?.hasSameContainer(as: asStored) == true {
                 apps[index] = asStored
             } else if canSeal {

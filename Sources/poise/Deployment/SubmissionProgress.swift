@@ -10,7 +10,7 @@ struct SubmissionProgress {
     private static let quietTime = Duration.seconds(4)
     private static let repeatAfter = Duration.seconds(15)
     /// An app without a health check is watched for so long after its start, because many crash at once.
-    private static let watchTime = Duration.seconds(6)
+    private static let watchTime = Duration.seconds(3)
     /// A first start may take so much longer than the app's health check allows.
     private static let unhealthyTime = Duration.seconds(60)
     /// Bytes of apps in one order.
@@ -90,33 +90,37 @@ struct SubmissionProgress {
 
     /// Shows what happens to apps after an order that the chain has applied.
     ///
+    /// - Parameter watches: false if it is enough that their containers run.
     /// - Returns: whether all of them work, or have stopped as the operator wants.
-    mutating func wait(for names: [String]) async throws -> Bool {
+    mutating func wait(for names: [String], watches: Bool = true) async throws -> Bool {
         self.names = names
-        try await waitUntilRunning {}
-        return try await apps().allSatisfy { $0.isWorking || $0.isStopped == true && $0.isStopping != true }
+        try await waitUntilRunning(watches: watches) {}
+        let apps = try await apps()
+        return apps.count == Set(names).count
+            && apps.allSatisfy {
+                $0.isWorking || !watches && $0.awaitsFirstCheck || $0.isStopped == true && $0.isStopping != true
+            }
     }
 
     /// Returns when every app works or is unlikely to, or at the timeout.
     ///
     /// - Parameter meanwhile: is called while apps wait. If it takes long, that time doesn't count.
-    mutating func waitUntilRunning(meanwhile: () async throws -> Void) async throws {
+    mutating func waitUntilRunning(watches: Bool = true, meanwhile: () async throws -> Void) async throws {
         var shownApps: [String: String] = [:]
-        var watch = Watch()
+        var watch = Watch(isOn: watches)
         var lastNews = ContinuousClock.now
         var shownReason = (text: "", at: ContinuousClock.now)
         while true {
             let height = try await client.planner.head().height
             let apps = try await apps()
-            for app in apps {
-                let line = Self.line(app)
-                guard shownApps.updateValue(line, forKey: app.name) != line else { continue }
+            for name in names {
+                let line = apps.first { $0.name == name }.map(Self.line) ?? "\(name): another command has removed it"
+                guard shownApps.updateValue(line, forKey: name) != line else { continue }
                 show(line)
                 lastNews = .now
             }
             let open = apps.filter { !watch.isDecided($0, among: apps) }
-            let waiting = names.filter { name in open.contains { $0.name == name } || !apps.contains { $0.name == name }
-            }
+            let waiting = open.map(\.name)
             if waiting.isEmpty { return }
             let spent = try await ContinuousClock().measure(meanwhile)
             if spent > Self.quietTime { timeout += spent }
@@ -125,7 +129,7 @@ struct SubmissionProgress {
             // A device that has just joined or changed needs a moment to report what it can run.
             if isQuiet { try await stuck.addUnplaceable(of: apps, client.planner) }
             if waiting.allSatisfy(stuck.contains) { return stuck.lines.forEach(show) }
-            if isTimedOut, open.count == waiting.count, open.allSatisfy(\.isWorking) { return }
+            if isTimedOut, open.allSatisfy(\.isWorking) { return }
             if isTimedOut {
                 return show(
                     """
@@ -149,10 +153,13 @@ struct SubmissionProgress {
 
     /// Remembers how apps have begun, to tell when their start is over.
     private struct Watch {
+        private let isOn: Bool
         /// Whether each app that was seen starting has to prove nothing more, as after a health check or the trial of
         /// an update.
         private var isProven: [String: Bool] = [:]
         private var runsSince: [String: ContinuousClock.Instant] = [:]
+
+        init(isOn: Bool) { self.isOn = isOn }
 
         /// The time until the watch of an app ends, or a second if that is sooner.
         var nextLook: Duration {
@@ -163,12 +170,14 @@ struct SubmissionProgress {
         mutating func isDecided(_ app: AppStatus, among apps: [AppStatus]) -> Bool {
             if app.isStopped == true { return app.isStopping != true }
             if app.phase == .completed || app.phase == .failed || app.condition?.isCrashLoop == true { return true }
+            if !isOn, app.awaitsFirstCheck { return true }
             guard app.phase != .pending, app.phase != .placed else {
                 let isTried = app.condition?.kind == .starting || app.reason.hasPrefix(AppStatus.reasonOfUpdate)
                 isProven[app.name] = isProven[app.name] == true || isTried
                 return false
             }
             guard app.isUpdateWaiting != true, !app.isFollowing(apps) else { return false }
+            guard isOn else { return true }
             let since = runsSince[app.name] ?? .now
             runsSince[app.name] = since
             if app.condition?.kind == .unhealthy { return isProven[app.name] == nil || .now - since >= unhealthyTime }
@@ -223,4 +232,9 @@ struct SubmissionProgress {
     private func show(_ text: String) {
         Console.show("[\((ContinuousClock.now - start).components.seconds) s] \(text)")
     }
+}
+
+extension AppStatus {
+    /// Whether its container runs, and has not passed its health check yet.
+    fileprivate var awaitsFirstCheck: Bool { condition?.kind == .starting }
 }

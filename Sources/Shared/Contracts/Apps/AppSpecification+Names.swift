@@ -12,6 +12,8 @@ extension AppSpecification {
     /// The label with the paths at which the Compose file asks for anonymous volumes, with colons between them. By its
     /// name alone, such a volume can't be told from that of a folder beside the file.
     public static let anonymousVolumesLabel = "poise.anonymous-volumes"
+    /// The label with the `container_name` of the Compose file.
+    public static let containerNameLabel = "poise.container-name"
 
     /// The name of the Compose project that the app belongs to. Its apps are named `SERVICE.PROJECT`.
     public var project: String? { labels[Self.projectLabel] }

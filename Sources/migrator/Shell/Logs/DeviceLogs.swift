@@ -20,18 +20,21 @@ struct LogQuery: Sendable {
 }
 
 extension LogQuery {
+    static let tails = 0...1_000_000
+
     init(_ request: Request) throws {
-        func time(_ name: String) throws -> Int64? {
-            guard let text = request.text(name) else { return nil }
-            let parts = text.split(separator: ".", omittingEmptySubsequences: false)
-            guard parts.count <= 2, let seconds = UInt64(parts[0]), seconds <= 1 << 40,
-                let fraction = UInt32(((parts.dropFirst().first ?? "") + "000000000").prefix(9))
-            else { throw Problem(400, "invalid-query", "\(name) must be seconds since 1970") }
-            return Int64(min(seconds, 9_000_000_000)) * 1_000_000_000 + Int64(fraction)
-        }
         self.init(
-            follows: try request.flag("follow"), tail: try request.integer("tail", in: 0...1_000_000),
-            since: try time("since") ?? 0, until: try time("until") ?? .max)
+            follows: try request.flag("follow"), tail: try request.integer("tail", in: Self.tails),
+            since: try Self.time("since", in: request) ?? 0, until: try Self.time("until", in: request) ?? .max)
+    }
+
+    static func time(_ name: String, in request: Request) throws -> Int64? {
+        guard let text = request.text(name) else { return nil }
+        let parts = text.split(separator: ".", omittingEmptySubsequences: false)
+        guard parts.count <= 2, let seconds = UInt64(parts[0]), seconds <= 1 << 40,
+            let fraction = UInt32(((parts.dropFirst().first ?? "") + "000000000").prefix(9))
+        else { throw Problem(400, "invalid-query", "\(name) must be seconds since 1970") }
+        return Int64(min(seconds, 9_000_000_000)) * 1_000_000_000 + Int64(fraction)
     }
 }
 

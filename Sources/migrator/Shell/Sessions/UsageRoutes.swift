@@ -5,21 +5,37 @@ import Transport
 
 /// Tells which images the apps of a device run, and what they use of it.
 struct UsageRoutes: Sendable {
+    private static let endTime = Duration.seconds(2)
+
     let containers: ContainerOperations
     let placements: PlacementReader
 
     func add(to router: ServiceRouter, _ remoteRouter: ServiceRouter) {
         router.get("containers") { request, _ in
-            let isMeasured = try request.flag("usage")
-            guard let other = try await placements.otherMigrator(request) else { return try await list(isMeasured) }
-            let forwarded = ClientRequest("GET", other, "/containers?usage=\(isMeasured)", timeout: .seconds(25))
+            guard let other = try await placements.otherMigrator(request) else { return try await list(request) }
+            let query =
+                "usage=\(try request.flag("usage"))&ending=\(ClientRequest.escaped(request.text("ending") ?? ""))"
+            let forwarded = ClientRequest("GET", other, "/containers?\(query)", timeout: .seconds(25))
             return try Response.json(
                 try await containers.docker.client.send(forwarded).successful().decode([ContainerUsage].self))
         }
-        remoteRouter.get("containers") { request, _ in try await list(try request.flag("usage")) }
+        remoteRouter.get("containers") { request, _ in try await list(request) }
     }
 
-    private func list(_ isMeasured: Bool) async throws -> Response {
+    /// Returns when the containers of these apps have ended, and at the latest after ``endTime``.
+    private func awaitEnd(of apps: [String]) async throws {
+        guard !apps.isEmpty else { return }
+        let deadline = ContinuousClock.now + Self.endTime
+        for container in try await containers.list()
+        where container.isAlive && !container.isSetAside && apps.contains(container.app) && .now < deadline {
+            let path = "/containers/\(container.id)/wait"
+            _ = try? await containers.docker.call("POST", path, timeout: max(deadline - .now, .milliseconds(1)))
+        }
+    }
+
+    private func list(_ request: Request) async throws -> Response {
+        let isMeasured = try request.flag("usage")
+        try await awaitEnd(of: (request.text("ending") ?? "").split(separator: ",").map(String.init))
         let containers = try await self.containers.list().filter {
             !$0.isSetAside && !$0.isOnTrial && $0.state != .created
         }
@@ -37,9 +53,9 @@ struct UsageRoutes: Sendable {
         var usage = ContainerUsage(app: container.app, imageID: details.Image)
         if !details.State.Running { usage.exitCode = details.State.ExitCode }
         if !isMeasured { usage.imageBytes = try await docker.image(details.Image)?.Size }
-        guard isMeasured, container.isAlive,
-            let stats: Measurement = try? await docker.get("/containers/\(container.id)/stats?stream=false")
-        else { return usage }
+        guard isMeasured, container.isAlive, let stats = try? await docker.statistics(of: container.id) else {
+            return usage
+        }
         let (now, before) = (stats.cpu_stats, stats.precpu_stats)
         if let end = now.system_cpu_usage, let start = before.system_cpu_usage, end > start {
             let used = max(0, now.cpu_usage.total_usage - before.cpu_usage.total_usage)
@@ -57,37 +73,8 @@ struct UsageRoutes: Sendable {
         (usage.read, usage.written, usage.processes) = (
             transferred("read"), transferred("write"), stats.pids_stats.current
         )
-        // Docker doesn't know the link that the runtime has made. What its outer end sends, the app receives.
-        func counter(_ name: String) -> Int64? {
-            let file = DurableFile(path: "/sys/class/net/po\(container.id.prefix(12))/statistics/\(name)")
-            return (try? file.read()).flatMap { Int64(String(decoding: $0.dropLast(), as: UTF8.self)) }
-        }
-        (usage.received, usage.sent) = (counter("tx_bytes"), counter("rx_bytes"))
+        let link = stats.networks?[DockerStatistics.link]
+        (usage.received, usage.sent) = (link?.rx_bytes, link?.tx_bytes)
         return usage
-    }
-
-    /// With the names of Docker's API.
-    private struct Measurement: Decodable {
-        struct Processor: Decodable {
-            struct Usage: Decodable { var total_usage: Int64 }
-            var cpu_usage: Usage
-            var system_cpu_usage, online_cpus: Int64?
-        }
-        struct Memory: Decodable {
-            var usage, limit: Int64?
-            var stats: [String: UInt64]?
-        }
-        struct Disks: Decodable {
-            struct Entry: Decodable {
-                var op: String
-                var value: Int64
-            }
-            var io_service_bytes_recursive: [Entry]?
-        }
-        struct Processes: Decodable { var current: Int64? }
-        var cpu_stats, precpu_stats: Processor
-        var memory_stats: Memory
-        var blkio_stats: Disks
-        var pids_stats: Processes
     }
 }
