@@ -140,7 +140,7 @@ bench-moves: images ## How long an app stands still while it moves, beside CRIU 
 	@scripts/bench-moves --full
 
 .PHONY: bench-commands
-bench-commands: images ## How long `poise ps` and `poise up` take, beside Docker Compose; prints JSON
+bench-commands: images ## How long the daily commands take beside Docker Compose, on a device and from a laptop, and the dashboard
 	@scripts/bench-commands
 
 .PHONY: bench-chain
