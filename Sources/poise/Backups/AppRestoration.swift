@@ -245,7 +245,6 @@ struct AppRestoration {
     {
         var (app, parts) = (original, parts)
         (app.name, app.ports, app.aliases, app.dependencies) = (name, [], [], [])
-        app.labels[AppSpecification.containerNameLabel] = nil
         (app.networkOwner, app.protection, app.options.global) = (nil, nil, nil)
         app.labels = [Protection.label: "off"]
         // Paths beside its Compose file may be single files, and may lie in each other.
