@@ -58,7 +58,8 @@ struct DockerView: Sendable {
             }
         default:
             let message =
-                "Poise only shows the cluster's apps here. For Docker's own socket give the app the label poise.docker: device"
+                "Poise only shows the cluster's apps here. "
+                + "For Docker's own socket give the app the label poise.docker: device"
             return try .json(["message": message], status: 403)
         }
     }

@@ -57,7 +57,8 @@ final class ShownApps: Sendable {
         return (placed + found.map { ShownApp($1, ended: $0) }).sorted { $0.name < $1.name }
     }
 
-    /// Also by the ID of its real container on this device: a proxy finds its own in `/proc`, and asks for its networks.
+    /// Also by the ID of its real container on this device: a proxy finds its own in `/proc`, and asks for its
+    /// networks.
     func find(_ nameOrID: String) async throws -> ShownApp? {
         let all = try await all()
         let named = all.first { $0.name == nameOrID } ?? all.first { $0.names.contains(nameOrID) }
